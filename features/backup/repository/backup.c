@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Writes a point: the changed chunks of each disk, the trees above them, and the commit (B10).
+ * Writes a restore point: the changed chunks of each disk, the trees above them, and then the commit (B10).
  *
- * A subtree is reused only from a base that is complete. Any other tree is built from its leaves, because a tree in
- * the index does not prove that its blobs are there too. */
+ * Each disk's tree is built depth first. Unchanged ranges reuse the subtrees of the base, the previous restore point.
+ * That requires a base that has all its blobs: otherwise every tree is built from its leaves, because a tree in the
+ * index does not prove that its blobs exist. */
 #include "features/backup/repository/device.h"
 #include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
@@ -15,7 +16,7 @@
 
 #define SEALERS_MAX 4
 
-/* Compresses and encrypts a share of a batch. */
+/* A thread that compresses and encrypts its part of a batch of chunks. */
 struct sealer {
 	struct task task;
 	const struct key *key;
@@ -35,18 +36,18 @@ struct backup {
 	struct manifest base, manifest;
 	struct sealer sealers[SEALERS_MAX];
 	size_t n_sealers;
-	struct repository_change *change; /* of the current disk */
-	bool is_resumed;                  /* an interrupted run has left uploads */
+	struct repository_change *change; /* the statistics of the disk that is being stored */
+	bool is_resumed;                  /* an interrupted backup has left packs that this backup can reuse */
 };
 
-/* The work on one disk. */
+/* The state for building the trees of one disk. */
 struct builder {
 	struct backup *backup;
 	struct device *device;
 	struct disk *disk;
-	struct cursor base; /* its disk is NULL if nothing is unchanged */
+	struct cursor base; /* reads the base point's disk; base.disk is NULL if no chunk is unchanged */
 	struct zero_ids zero, base_zero;
-	struct id empty[DISK_LEVELS + 1]; /* the full tree of zeroes at each level, once it is stored */
+	struct id empty[DISK_LEVELS + 1]; /* the ID of the all-zero tree of each level, once it is stored */
 	bool has_empty[DISK_LEVELS + 1];
 	const struct batch *batch;
 	size_t consumed;
@@ -69,7 +70,8 @@ static void count_new(struct backup *b, const struct chunk *c, const struct blob
 	b->change->compressed_bytes += sealed->length - SEAL_BYTES;
 }
 
-/* What an interrupted run has uploaded is in no point yet, and so is still new. */
+/* Returns whether the repository already has the chunk @c. A chunk that only an interrupted backup uploaded is in no
+ * restore point yet, so the statistics still count it as new. */
 static bool is_uploaded(struct backup *b, const struct chunk *c)
 {
 	struct blob found;
@@ -84,6 +86,7 @@ static bool is_uploaded(struct backup *b, const struct chunk *c)
 	return true;
 }
 
+/* Puts the chunks of @batch that must be uploaded into @ret, without duplicates, and returns their number. */
 static size_t select_new(struct backup *b, const struct batch *batch, const struct chunk **ret)
 {
 	size_t n = 0;
@@ -100,6 +103,7 @@ static size_t select_new(struct backup *b, const struct batch *batch, const stru
 	return n;
 }
 
+/* Compresses and encrypts the new chunks of @batch in parallel, and passes them to the pack writer. */
 static int store_batch(struct backup *b, const struct batch *batch, struct err *e)
 {
 	const struct chunk *chunks[BATCH_CHUNKS] = {0};
@@ -126,6 +130,7 @@ static int store_batch(struct backup *b, const struct batch *batch, struct err *
 	return rc;
 }
 
+/* Sets @ret to the ID of @chunk, the device's next data chunk. Reads and stores another batch when needed. */
 static int take_read_chunk(struct builder *d, uint64_t chunk, struct id *ret, struct err *e)
 {
 	if (!d->batch || d->consumed == d->batch->n) {
@@ -147,6 +152,7 @@ static bool is_in_base(const struct builder *d, uint64_t chunk)
 	return d->base.disk && chunk < d->base_zero.chunks;
 }
 
+/* Sets @ret to the ID of @chunk in the new restore point, and keeps the disk's `data_bytes` up to date. */
 static int build_chunk(struct builder *d, uint64_t chunk, struct id *ret, struct err *e)
 {
 	uint8_t kind = d->device->kinds.data[chunk];
@@ -183,21 +189,23 @@ static int build_file(struct builder *d, uint64_t first, uint64_t end, struct bu
 	return rc;
 }
 
-static uint64_t span(int level)
+/* Returns how many chunks a tree at @level covers. */
+static uint64_t chunks_per_tree(int level)
 {
 	return (uint64_t)DISK_FANOUT << 8 * level;
 }
 
-static bool all_are(const struct builder *d, uint64_t first, uint64_t end, uint8_t kind)
+static bool all_chunks_are(const struct builder *d, uint64_t first, uint64_t end, uint8_t kind)
 {
 	const uint8_t *kinds = d->device->kinds.data + first;
 
 	return kinds[0] == kind && memcmp(kinds, kinds + 1, end - first - 1) == 0;
 }
 
-static bool is_full(const struct disk *disk, int level, uint64_t first)
+/* Returns whether the tree at @level that starts at chunk @first lies entirely within @disk. */
+static bool is_within_disk(const struct disk *disk, int level, uint64_t first)
 {
-	return (first + span(level)) * disk->chunk_bytes <= disk->bytes;
+	return (first + chunks_per_tree(level)) * disk->chunk_bytes <= disk->bytes;
 }
 
 static int build_tree(struct builder *d, int level, uint64_t first, struct id *ret, struct err *e);
@@ -206,11 +214,11 @@ static int build_directory(struct builder *d, int level, uint64_t first, uint64_
 {
 	int rc = 0;
 
-	for (unsigned i = 0; rc == 0 && first + i * span(level - 1) < end; i++) {
+	for (unsigned i = 0; rc == 0 && first + i * chunks_per_tree(level - 1) < end; i++) {
 		struct tree_node node = {.is_directory = true};
 
 		(void)snprintf(node.name, sizeof node.name, "%02x", i);
-		rc = build_tree(d, level - 1, first + i * span(level - 1), &node.subtree, e);
+		rc = build_tree(d, level - 1, first + i * chunks_per_tree(level - 1), &node.subtree, e);
 		buf_append(tree, &node, sizeof node);
 	}
 	return rc;
@@ -227,19 +235,23 @@ static int store_tree(struct builder *d, int level, uint64_t first, uint64_t end
 	return rc;
 }
 
+/* Sets @ret to the ID of the tree at @level that starts at chunk @first. Stores the tree unless it can be reused. */
 static int build_tree(struct builder *d, int level, uint64_t first, struct id *ret, struct err *e)
 {
-	uint64_t end = first + span(level) < d->zero.chunks ? first + span(level) : d->zero.chunks;
-	bool is_empty = is_full(d->disk, level, first) && all_are(d, first, end, CHUNK_ZEROES);
+	uint64_t end =
+		first + chunks_per_tree(level) < d->zero.chunks ? first + chunks_per_tree(level) : d->zero.chunks;
+	bool is_empty = is_within_disk(d->disk, level, first) && all_chunks_are(d, first, end, CHUNK_ZEROES);
 	int rc;
 
 	if (is_in_base(d, first)) {
 		rc = cursor_tree(&d->base, level, first, ret, e);
-		/* Beyond the base nothing is unchanged, so a tree that growth has extended is rebuilt. */
-		if (rc < 0 || all_are(d, first, end, CHUNK_UNCHANGED))
+		/* No chunk past the end of the base is CHUNK_UNCHANGED, so a tree that the disk's growth has extended
+		 * is rebuilt. */
+		if (rc < 0 || all_chunks_are(d, first, end, CHUNK_UNCHANGED))
 			return rc;
 	}
-	/* Data that became zeroes is visited, to keep `data_bytes` exact. */
+	/* Reuse the all-zero tree, unless the base had data here: those chunks must be visited, to subtract them from
+	 * `data_bytes`. */
 	if (is_empty && d->has_empty[level] && (!is_in_base(d, first) || id_equal(ret, &d->empty[level]))) {
 		*ret = d->empty[level];
 		return 0;
@@ -252,7 +264,8 @@ static int build_tree(struct builder *d, int level, uint64_t first, struct id *r
 	return rc;
 }
 
-/* Returns the base's disk if any chunk comes from it. New space that was never written is zeroes (B8). */
+/* Sets @ret to the base point's version of disk @i, or to NULL if no chunk is unchanged. Unwritten space that the disk
+ * has gained since is zeroes (B8). -ENODATA: the base does not fit, so a full backup is needed. */
 static int choose_base(struct backup *b, size_t i, const struct disk **ret, struct err *e)
 {
 	const struct disk *disk = &b->manifest.disks[i], *base = manifest_find(&b->base, disk->name);
@@ -273,6 +286,7 @@ static int choose_base(struct backup *b, size_t i, const struct disk **ret, stru
 	return 0;
 }
 
+/* Stores the chunks and trees of disk @i, including the all-zero chunks that its trees refer to. */
 static int store_disk(struct backup *b, size_t i, struct err *e)
 {
 	struct disk *disk = &b->manifest.disks[i];
@@ -337,7 +351,8 @@ static int store_files(struct backup *b, struct id *ret, struct err *e)
 	return rc;
 }
 
-/* All data of a disk that the previous point left out is new, which is not unusual. */
+/* Stores all disks but shadows, and sets @ret to the tree "disks". A disk that the previous point excluded reports no
+ * change, because its data is all new and would look like an anomaly. */
 static int store_disks(struct backup *b, struct id *ret, struct err *e)
 {
 	const struct point *previous = points_find(b->r, "", NULL);
@@ -365,6 +380,7 @@ static int store_disks(struct backup *b, struct id *ret, struct err *e)
 	return rc;
 }
 
+/* Stores the disks, the files and point.json, and sets @ret to the restore point's root tree. */
 static int store_root(struct backup *b, struct id *ret, struct err *e)
 {
 	struct tree_node nodes[] = {{.name = "disks", .is_directory = true},
@@ -389,7 +405,7 @@ static int store_root(struct backup *b, struct id *ret, struct err *e)
 	return rc;
 }
 
-/* B18: every copy must have it before the point is committed. */
+/* Records disk @i as a shadow, a reflinked snapshot file. Every copy must have that file before the commit (B18). */
 static int adopt_shadow(struct backup *b, size_t i, struct err *e)
 {
 	const struct repository_disk *input = &b->inputs.disks[i];
@@ -405,7 +421,8 @@ static int adopt_shadow(struct backup *b, size_t i, struct err *e)
 	return 0;
 }
 
-/* If the supervisor sends views after all, the shadows of its attempt are deleted first. */
+/* Sends `ready`, and receives the disks and files. If shadows were offered but the supervisor sends views, deletes the
+ * shadows that its failed attempt has left. */
 static int receive_inputs(struct backup *b, struct err *e)
 {
 	struct repository *r = b->r;
@@ -436,7 +453,8 @@ static int open_device(struct backup *b, size_t i, struct err *e)
 	return rc == 0 ? choose_base(b, i, &base, e) : rc;
 }
 
-/* A blank disk consists of chunks, even among shadows. */
+/* Opens each disk, or records its shadow. An excluded (blank) disk is stored as chunks even if the others are
+ * shadows. */
 static int open_disks(struct backup *b, struct point *p, struct err *e)
 {
 	int rc = 0;
@@ -452,7 +470,8 @@ static int open_disks(struct backup *b, struct point *p, struct err *e)
 									     : rc;
 }
 
-/* After a failure, what was uploaded is still indexed, so that the next run need not send it again (B6). */
+/* Uploads the packs and index files of the point @p. The index is written even after a failure, so that the next backup
+ * need not send these packs again (B6). */
 static int upload(struct backup *b, struct point *p, struct err *e)
 {
 	struct repository *r = b->r;
@@ -473,6 +492,7 @@ static int upload(struct backup *b, struct point *p, struct err *e)
 	return rc < 0 ? rc : next;
 }
 
+/* Commits the state with the snapshot file of @p, and then publishes the point (B10). */
 static int commit(struct repository *r, const struct point *p, struct err *e)
 {
 	struct buf json = {0};
@@ -483,6 +503,8 @@ static int commit(struct repository *r, const struct point *p, struct err *e)
 		return rc;
 	cache_set_complete(r->cache, &p->tree);
 	cache_save(r->cache);
+	CHECK(r->state.snapshot.len == 0);      /* B10: repository_load() has published any earlier point */
+	CHECK(p->info.number == r->state.next); /* B10: a point number is never reused */
 	CHECK(point_print(p, &json) == 0);
 	document_seal(&r->key, &json, &r->state.snapshot);
 	buf_free(&json);
@@ -496,7 +518,8 @@ static int commit(struct repository *r, const struct point *p, struct err *e)
 	return rc;
 }
 
-/* Returns 1 if the base is complete. */
+/* Loads the disks of the requested base point. Returns 1 if that point is complete, 0 if it is unusable, or an
+ * error. */
 static int load_base(struct backup *b, struct err *e)
 {
 	const struct point *base = b->r->request.point[0] ? points_find(b->r, b->r->request.point, NULL) : NULL;
@@ -513,7 +536,8 @@ static int load_base(struct backup *b, struct err *e)
 	return rc == -EBADMSG || rc == -EINVAL ? 0 : rc;
 }
 
-static int describe(const struct backup *b, struct point *ret, struct err *e)
+/* Initializes @ret from the `start` message. Fails before the upload if its snapshot file could not be encoded. */
+static int init_point(const struct backup *b, struct point *ret, struct err *e)
 {
 	struct buf json = {0};
 	int rc;
@@ -535,8 +559,8 @@ int backup_run(struct repository *r, struct err *e)
 
 	b->r = r;
 	b->n_sealers = cpus > SEALERS_MAX || cpus < 1 ? SEALERS_MAX : (size_t)cpus;
-	/* Before any blob is sent again, because a reader could not tell the new copy from the damaged one. Checking
-	 * the base may find more damage. */
+	/* Delete damaged packs before any of their blobs is uploaded again: a reader could not tell the new blob from
+	 * the damaged blob. Repeat that after load_base(), which may find more damage. */
 	if (rc == 0)
 		rc = deletions_repair(r, e);
 	if (rc == 0)
@@ -547,7 +571,7 @@ int backup_run(struct repository *r, struct err *e)
 	if (rc == 0)
 		rc = receive_inputs(b, e);
 	if (rc == 0)
-		rc = describe(b, &p, e);
+		rc = init_point(b, &p, e);
 	if (rc == 0)
 		rc = open_disks(b, &p, e);
 	if (rc == 0)

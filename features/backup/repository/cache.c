@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The SQLite database of a repository's cache. */
+ * Implements the cache: an SQLite database, and local files for the packs of trees. */
 #include "features/backup/repository/cache.h"
 
 #include "features/backup/repository/supervisor.h"
@@ -17,12 +17,13 @@
 
 #define TREE_BYTES_MAX (1u << 30)
 #define COPIES_MAX     32
-#define DATABASE       "index-1.db" /* another schema needs another name */
+#define DATABASE       "index-1.db" /* change the name whenever the schema changes */
 #define VFS            "relative"
 #define PREFIX_INDEX   "CREATE INDEX IF NOT EXISTS blobs_by_prefix ON blobs (prefix)"
 
-/* A pack has no name until it is uploaded, and no row in `listed` until an index file names it. `prefix` is the start
- * of the hash, which keeps the lookup index small. */
+/* `files` has the index files, and `listed` says which of them lists which pack. A pack has no name until it is
+ * uploaded, and no row in `listed` until an index file lists it. `counts` is set if the pack is usable (B11). `prefix`
+ * is the start of a blob's hash; indexing only that keeps the SQL index small. */
 static const char schema[] =
 	"PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;"
 	"PRAGMA cache_size = -32768; PRAGMA temp_store = FILE; PRAGMA temp.journal_mode = OFF; BEGIN;"
@@ -58,7 +59,9 @@ struct cache_path cache_path(const struct cache *c, const char *name)
 	return path;
 }
 
-static void check(struct cache *c, int rc)
+/* Exits the process unless @rc is SQLITE_OK. Except for a full disk, also deletes the database, so that the next run
+ * rebuilds it. */
+static void exit_on_error(struct cache *c, int rc)
 {
 	struct err e = {0};
 
@@ -78,7 +81,8 @@ static void check(struct cache *c, int rc)
 	supervisor_exit(NULL, &e);
 }
 
-/* The process has dropped its privileges, and cannot pass the directories above its working directory. */
+/* Replaces SQLite's xFullPathname, and leaves @path relative. Without its privileges, the process cannot traverse the
+ * directories above its working directory. */
 static int keep_path(sqlite3_vfs *vfs, const char *path, int size, char *ret)
 {
 	(void)vfs;
@@ -97,20 +101,22 @@ static void register_vfs(void)
 	sqlite3_temp_directory = sqlite3_mprintf(".");
 }
 
-static int busy_cb(void *ctx)
+/* Records activity during a long SQL statement, so that the process does not look hung. */
+static int progress_cb(void *ctx)
 {
 	(void)ctx;
 	progress.activity++;
 	return 0;
 }
 
+/* Locks the first numbered cache directory that no other process uses. */
 static int lock_copy(struct cache *c, struct err *e)
 {
 	for (c->copy = 0; c->copy < COPIES_MAX; c->copy++) {
 		(void)mkdir(cache_path(c, "").text, 0700);
 		c->lock = file_lock(cache_path(c, "lock").text, e);
 		if (c->lock >= 0) {
-			(void)futimens(c->lock, NULL); /* kedged expires copies by this time */
+			(void)futimens(c->lock, NULL); /* kedged expires unused caches by this file's mtime */
 			return 0;
 		}
 		if (c->lock != -EWOULDBLOCK) {
@@ -132,10 +138,10 @@ int cache_open(const char *repository, struct cache **ret, struct err *e)
 		return rc;
 	}
 	register_vfs();
-	check(c, sqlite3_open_v2(cache_path(c, DATABASE).text, &c->db,
-				 SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, VFS));
-	sqlite3_progress_handler(c->db, 10000, busy_cb, NULL);
-	check(c, sqlite3_exec(c->db, schema, NULL, NULL, NULL));
+	exit_on_error(c, sqlite3_open_v2(cache_path(c, DATABASE).text, &c->db,
+					 SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, VFS));
+	sqlite3_progress_handler(c->db, 10000, progress_cb, NULL);
+	exit_on_error(c, sqlite3_exec(c->db, schema, NULL, NULL, NULL));
 	if (!CACHE_RUN(c, "SELECT 1 FROM facts WHERE name = 'repository' AND value = ?", "h", &id)) {
 		cache_clear(c);
 		(void)CACHE_RUN(c, "REPLACE INTO facts VALUES ('repository', ?)", "h", &id);
@@ -146,16 +152,16 @@ int cache_open(const char *repository, struct cache **ret, struct err *e)
 
 void cache_clear(struct cache *c)
 {
-	check(c, sqlite3_exec(c->db,
-			      "DELETE FROM snapshots; DELETE FROM files; DELETE FROM packs; DELETE FROM listed;"
-			      "DELETE FROM blobs; DELETE FROM facts WHERE name != 'repository'",
-			      NULL, NULL, NULL));
+	exit_on_error(c, sqlite3_exec(c->db,
+				      "DELETE FROM snapshots; DELETE FROM files; DELETE FROM packs; DELETE FROM listed;"
+				      "DELETE FROM blobs; DELETE FROM facts WHERE name != 'repository'",
+				      NULL, NULL, NULL));
 	cache_drop_tree_packs(c);
 }
 
 void cache_save(struct cache *c)
 {
-	check(c, sqlite3_exec(c->db, "COMMIT; BEGIN", NULL, NULL, NULL));
+	exit_on_error(c, sqlite3_exec(c->db, "COMMIT; BEGIN", NULL, NULL, NULL));
 }
 
 void cache_close(struct cache *c)
@@ -170,6 +176,7 @@ void cache_close(struct cache *c)
 	free(c);
 }
 
+/* Deletes the local files of unusable tree packs, or of all tree packs, and recomputes `tree_bytes`. */
 static void drop_tree_packs(struct cache *c, bool drops_all)
 {
 	DIR *directory = opendir(cache_path(c, "").text);
@@ -198,7 +205,7 @@ void cache_drop_tree_packs(struct cache *c)
 	drop_tree_packs(c, false);
 }
 
-/* Neither synced nor renamed: each blob is authenticated when it is read. */
+/* The file needs no fsync and no atomic rename, because each blob is authenticated when it is read. */
 void cache_keep_tree_pack(struct cache *c, const struct id *pack, const struct buf *content)
 {
 	int fd;
@@ -213,6 +220,7 @@ void cache_keep_tree_pack(struct cache *c, const struct id *pack, const struct b
 	(void)close(fd);
 }
 
+/* Returns the prepared statement for @sql. Statements are cached by the address of their text. */
 static sqlite3_stmt *prepare(struct cache *c, const char *sql)
 {
 	struct statement added = {sql, NULL};
@@ -220,7 +228,7 @@ static sqlite3_stmt *prepare(struct cache *c, const char *sql)
 	for (size_t i = 0; i < COUNT(struct statement, &c->statements); i++)
 		if (ITEMS(struct statement, &c->statements)[i].sql == sql)
 			return ITEMS(struct statement, &c->statements)[i].s;
-	check(c, sqlite3_prepare_v2(c->db, sql, -1, &added.s, NULL));
+	exit_on_error(c, sqlite3_prepare_v2(c->db, sql, -1, &added.s, NULL));
 	buf_append(&c->statements, &added, sizeof added);
 	return added.s;
 }
@@ -235,14 +243,14 @@ sqlite3_stmt *cache_query(struct cache *c, const char *sql, const char *types, .
 	va_start(ap, types);
 	for (int i = 0; types[i]; i++) {
 		if (types[i] == 'i') {
-			check(c, sqlite3_bind_int64(s, i + 1, va_arg(ap, int64_t)));
+			exit_on_error(c, sqlite3_bind_int64(s, i + 1, va_arg(ap, int64_t)));
 		} else if (types[i] == 'h') {
-			check(c, sqlite3_bind_blob(s, i + 1, va_arg(ap, const struct id *), sizeof(struct id),
-						   SQLITE_TRANSIENT));
+			exit_on_error(c, sqlite3_bind_blob(s, i + 1, va_arg(ap, const struct id *), sizeof(struct id),
+							   SQLITE_TRANSIENT));
 		} else {
 			const struct buf *b = va_arg(ap, const struct buf *);
 
-			check(c, sqlite3_bind_blob(s, i + 1, b->data, (int)b->len, SQLITE_TRANSIENT));
+			exit_on_error(c, sqlite3_bind_blob(s, i + 1, b->data, (int)b->len, SQLITE_TRANSIENT));
 		}
 	}
 	va_end(ap);
@@ -254,7 +262,7 @@ bool cache_next(struct cache *c, sqlite3_stmt *s)
 	int rc = sqlite3_step(s);
 
 	if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-		check(c, rc);
+		exit_on_error(c, rc);
 	return rc == SQLITE_ROW;
 }
 
@@ -331,20 +339,21 @@ void cache_add(struct cache *c, const struct blob *b)
 			(int64_t)b->plain_length);
 }
 
-/* Sorting the prefixes once is faster than inserting each at a random place, above all beyond SQLite's page cache. */
+/* Drops the SQL index before a large load. Building it once afterwards is faster than inserting each prefix at a random
+ * place, especially when the index exceeds SQLite's page cache. */
 void cache_begin_loading(struct cache *c, size_t n_files)
 {
 	int rc = SQLITE_OK;
 
 	if ((int64_t)n_files > CACHE_RUN(c, "SELECT count(*) FROM files", ""))
 		rc = sqlite3_exec(c->db, "DROP INDEX blobs_by_prefix", NULL, NULL, NULL);
-	if (rc != SQLITE_LOCKED) /* by a query of the caller; the index then stays */
-		check(c, rc);
+	if (rc != SQLITE_LOCKED) /* SQLITE_LOCKED: the caller has an open query, so the SQL index stays */
+		exit_on_error(c, rc);
 }
 
 void cache_end_loading(struct cache *c)
 {
-	check(c, sqlite3_exec(c->db, PREFIX_INDEX, NULL, NULL, NULL));
+	exit_on_error(c, sqlite3_exec(c->db, PREFIX_INDEX, NULL, NULL, NULL));
 }
 
 void cache_pack_blobs(struct cache *c, int64_t pack, struct buf *ret)

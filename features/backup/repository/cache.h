@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A local copy of a repository's index in SQLite, which keeps memory independent of a disk's size.
+ * A local copy of a repository's index. It is in SQLite, so that memory use does not grow with the size of a disk.
  *
- * It is disposable, and each operation compares it with the target first (B11). Everything is [main]. A failure of
- * SQLite ends the process. */
+ * The cache is disposable, and each operation first compares it with the target (B11). All functions are [main]. If
+ * SQLite fails, the process exits. */
 #ifndef KEDGE_REPOSITORY_CACHE_H
 #define KEDGE_REPOSITORY_CACHE_H
 
@@ -11,54 +11,71 @@
 struct cache;
 struct sqlite3_stmt;
 
-/* Opens the first copy in the working directory that no other process uses, and empties it unless it belongs to
- * @repository. */
+/* Opens a cache in the working directory. Each concurrent process locks a numbered subdirectory of its own. The cache
+ * is emptied if it belongs to a repository with another ID than @repository. */
 int cache_open(const char *repository, struct cache **ret, struct err *e) KEDGE_MUST_CHECK;
+/* Deletes everything that is cached. */
 void cache_clear(struct cache *c);
-/* Changes since the last call are lost in a crash. */
+/* Commits the changes so far. A crash loses the changes since the last call. */
 void cache_save(struct cache *c);
+/* Closes and unlocks the cache without saving it. @c may be NULL. */
 void cache_close(struct cache *c);
 
-/* The path of a file that belongs to this copy. */
+/* A path relative to the working directory. */
 struct cache_path {
 	char text[96];
 };
+/* Returns the path of the file @name in this process's cache directory. */
 struct cache_path cache_path(const struct cache *c, const char *name);
-/* Stores @content under the name of @pack. When these files reach their limit, all are deleted. */
+/* Saves @content, a pack of trees, as a local file. When these files would exceed 1 GiB, all are deleted first. */
 void cache_keep_tree_pack(struct cache *c, const struct id *pack, const struct buf *content);
-/* Deletes the copies of tree packs that no longer count. */
+/* Deletes the local files of tree packs that are no longer usable on the target. */
 void cache_drop_tree_packs(struct cache *c);
 
-/* @sql must be a literal. @types has a letter for each parameter: `i` int64_t, `h` const struct id * (may be NULL),
- * `b` const struct buf *. The statement is valid until the same @sql is used again. */
+/* Prepares the statement @sql, binds its parameters, and returns it. @sql must be a string literal. @types has a letter
+ * for each parameter: `i` int64_t, `h` const struct id * (may be NULL), `b` const struct buf *. The statement is valid
+ * until the same @sql is used again. */
 struct sqlite3_stmt *cache_query(struct cache *c, const char *sql, const char *types, ...);
+/* Advances @s to its next row. Returns false if there are no more rows. */
 bool cache_next(struct cache *c, struct sqlite3_stmt *s);
 /* Runs @s to its end, and returns the first column of its last row, or 0. */
 int64_t cache_finish(struct cache *c, struct sqlite3_stmt *s);
+/* Runs a statement, given as for cache_query(), and returns the result of cache_finish(). */
 #define CACHE_RUN(c, ...) cache_finish(c, cache_query(c, __VA_ARGS__))
 
+/* Returns @column of the current row as an integer. */
 int64_t cache_number(struct sqlite3_stmt *s, int column);
+/* Returns @column of the current row as an ID, or an all-zero ID if the column holds none. */
 struct id cache_id(struct sqlite3_stmt *s, int column);
+/* Replaces the content of @ret by @column of the current row. */
 void cache_bytes(struct sqlite3_stmt *s, int column, struct buf *ret);
 
 #define CACHE_BLOB_COLUMNS "b.hash, b.is_tree, b.start, b.length, b.plain_length, b.id, b.pack"
+/* Returns the blob in the current row, whose first columns must be CACHE_BLOB_COLUMNS. */
 struct blob cache_blob(struct sqlite3_stmt *s);
 
-/* Only blobs that count: undamaged, in a pack that exists or is being written. */
+/* Looks up the blob @id, and returns whether it is usable: undamaged, and in a pack that exists or is being written.
+ * @ret may be NULL. */
 bool cache_find(struct cache *c, bool is_tree, const struct id *id, struct blob *ret);
+/* Adds the blob @b, whose `pack` is the row of its pack. */
 void cache_add(struct cache *c, const struct blob *b);
-/* Between these calls, the blobs of @n_files index files are added, and cache_find() may be slow. */
+/* Prepares for adding the blobs of @n_files index files. cache_find() may be slow until cache_end_loading(). */
 void cache_begin_loading(struct cache *c, size_t n_files);
+/* Rebuilds the SQL index that cache_begin_loading() may have dropped. */
 void cache_end_loading(struct cache *c);
-/* Replaces @ret by the pack's blobs, in order. */
+/* Replaces the content of @ret by the blobs of the pack in row @pack, sorted by offset. */
 void cache_pack_blobs(struct cache *c, int64_t pack, struct buf *ret);
+/* Returns the name of the pack in row @pack, or an all-zero ID if that pack is not uploaded yet. */
 struct id cache_pack_name(struct cache *c, int64_t pack);
 
-/* @blob is a row, or 0 if the damage is elsewhere in @pack. */
+/* Records that the pack in row @pack is damaged. @blob is the row of the damaged blob, or 0 if no particular blob is
+ * known to be damaged. */
 void cache_set_damaged(struct cache *c, int64_t pack, int64_t blob);
 
-/* The tree that was last found complete. Whoever makes a blob stop counting forgets it, by passing NULL. */
+/* Remembers @tree as the last tree that was found to have all its blobs. Code that makes any blob unusable must clear
+ * this record by passing NULL. */
 void cache_set_complete(struct cache *c, const struct id *tree);
+/* Returns whether @tree is the tree that cache_set_complete() has recorded. */
 bool cache_is_complete(struct cache *c, const struct id *tree);
 
 #endif

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Forgets points and frees their space (B12). Any doubt stops it before it changes anything (B13).
+ * Prunes restore points and frees their space, by mark and sweep (B12).
  *
- * Unused packs are deleted first. Partly used ones are rewritten afterwards, when a full target has space again. */
+ * The retention policy selects the points to keep, and their blobs are marked as used. Any sign of damage stops the run
+ * before it changes anything (B13). Unused packs are deleted first. Partly used packs are rewritten afterwards, when a
+ * target that was full has space again. */
 #include "features/backup/repository/deltas/object.h"
 #include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
@@ -15,18 +17,20 @@
 #define USED_PERCENT_MIN 75
 #define SMALL_PACK_BYTES (1u << 20)
 #define SMALL_PACKS_MAX  16
-#define DOUBT            "nothing was deleted"
+#define NOTHING_DELETED  "nothing was deleted"
 
 struct collection {
 	struct repository *r;
 	struct marks marks;
 	struct deletions deletions;
-	struct buf sparse, small; /* rows of packs */
-	struct buf foreseen;      /* the forgotten points of a dry run */
-	uint64_t budget;
+	/* Cache rows of the packs to rewrite: those with too much unused data, and small packs. */
+	struct buf sparse, small;
+	struct buf foreseen; /* struct repository_point: the points that a dry run would prune */
+	uint64_t budget;     /* the bytes that this run may still rewrite */
 	uint32_t forgotten;
 };
 
+/* Fails if the state and the target's snapshot files disagree, because deleting is then unsafe (B13). */
 static int check_points(struct repository *r, struct err *e)
 {
 	uint64_t found = 0, previous = 0;
@@ -38,25 +42,29 @@ static int check_points(struct repository *r, struct err *e)
 		previous = number;
 	}
 	if (r->request.state.n == 0)
-		return err_set(e, -EBADMSG, DOUBT ": the cluster has no record of this repository; run a backup first");
+		return err_set(e, -EBADMSG,
+			       NOTHING_DELETED ": the cluster has no record of this repository; run a backup first");
 	if (r->has_adopted && r->is_owner) {
 		int rc = state_commit(r, NULL, e);
 
 		return rc < 0 ? rc
 			      : err_set(e, -EAGAIN,
-					DOUBT ": the target has points that the cluster did not know; try again");
+					NOTHING_DELETED
+					": the target has points that the cluster did not know; try again");
 	}
 	if (r->damaged_snapshots.len > 0)
-		return err_set(e, -EBADMSG, DOUBT ": %s is damaged; repair the target, or accept the loss",
+		return err_set(e, -EBADMSG, NOTHING_DELETED ": %s is damaged; repair the target, or accept the loss",
 			       target_name("snapshots", ITEMS(struct id, &r->damaged_snapshots)).text);
 	if (found < state_count(&r->state))
 		return err_set(e, -EBADMSG,
-			       DOUBT ": the target lists %" PRIu64 " of %" PRIu64
-				     " points; repair it, or accept the loss",
+			       NOTHING_DELETED ": the target lists %" PRIu64 " of %" PRIu64
+					       " points; repair it, or accept the loss",
 			       found, state_count(&r->state));
 	return 0;
 }
 
+/* Removes each point whose entry in @keeps is false from r->points and the state, and schedules the deletion of its
+ * snapshot file. */
 static void forget(struct collection *c, const bool *keeps)
 {
 	struct point *points = ITEMS(struct point, &c->r->points);
@@ -75,7 +83,8 @@ static void forget(struct collection *c, const bool *keeps)
 	state_set_live(&c->r->state, &c->r->points);
 }
 
-/* Clears @keeps for damaged points if their loss is accepted. Returns how many there were. */
+/* Marks the blobs of all points that @keeps selects. A damaged point is an error, unless the request accepts the loss:
+ * its entry in @keeps is then cleared. Returns the number of such points, or an error. */
 static int mark_points(struct collection *c, bool *keeps, struct err *e)
 {
 	struct repository *r = c->r;
@@ -89,7 +98,7 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 		if (rc == 0 && keeps[i])
 			rc = shadows_check(r, p, e);
 		if (rc < 0 && (rc != -EBADMSG || !r->request.accept_loss)) {
-			(void)err_wrap(e, rc, DOUBT ": point %.12s", p->info.id);
+			(void)err_wrap(e, rc, NOTHING_DELETED ": point %.12s", p->info.id);
 			return rc;
 		}
 		keeps[i] &= rc == 0;
@@ -98,7 +107,8 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 	return damaged;
 }
 
-/* Retention counts only points that stay, and so does not apply while damaged ones are being forgotten. */
+/* Drops the requested point and the expired points, and marks the blobs of the rest. With `accept_loss`, drops damaged
+ * points instead of expired points, because retention must count only points that stay. */
 static int choose_points(struct collection *c, struct err *e)
 {
 	struct repository *r = c->r;
@@ -122,6 +132,7 @@ static int choose_points(struct collection *c, struct err *e)
 	return rc;
 }
 
+/* Returns whether the pack in row @pack is a recent upload of an unfinished backup, and must be kept. */
 static bool is_spared(struct repository *r, int64_t pack)
 {
 	return CACHE_RUN(r->cache,
@@ -129,7 +140,8 @@ static bool is_spared(struct repository *r, int64_t pack)
 			 pack, (int64_t)r->state.next, deletions_spare_since()) != 0;
 }
 
-/* The bytes of @blobs that are needed. Notes the packs whose copies make others unnecessary. */
+/* Returns the total size of the used blobs in @blobs. If a blob is unused only because another pack has a duplicate,
+ * adds that other pack to the table `survivors`. */
 static uint64_t used_bytes(struct collection *c, const struct buf *blobs)
 {
 	uint64_t used = 0;
@@ -146,8 +158,9 @@ static uint64_t used_bytes(struct collection *c, const struct buf *blobs)
 	return used;
 }
 
-/* A duplicate is dropped only after the copy that stays was read. */
-static int check_survivors(struct repository *r, struct err *e)
+/* Reads and checks each pack in `survivors`. A duplicate blob may be deleted only after the remaining copy has proved
+ * intact (B13). */
+static int verify_kept_duplicates(struct repository *r, struct err *e)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT pack FROM survivors", "");
 	struct buf content = {0};
@@ -164,7 +177,8 @@ static int check_survivors(struct repository *r, struct err *e)
 	return rc;
 }
 
-static void judge_pack(struct collection *c, const struct target_file *file, struct buf *blobs)
+/* Decides whether to keep, delete or rewrite the pack @file. @blobs is scratch space. */
+static void classify_pack(struct collection *c, const struct target_file *file, struct buf *blobs)
 {
 	struct repository *r = c->r;
 	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ? AND counts", "h", &file->id);
@@ -197,8 +211,9 @@ static int remove_files(struct repository *r, const char *directory, const struc
 	return rc;
 }
 
-/* B14: copies refuse a deposed owner, so they need no list. Index entries without a pack do not count (B11), and are
- * left to the next run, as is the repacking. */
+/* Deletes from a built-in repository whose disks are too full for a deletion list. No list is needed there, because the
+ * copies refuse a former owner (B14). The next run repacks, and removes the stale index entries, which are ignored
+ * until then (B11). */
 static int delete_without_space(struct collection *c, const struct deletions *d, struct err *e)
 {
 	struct repository *r = c->r;
@@ -220,6 +235,7 @@ static int delete_without_space(struct collection *c, const struct deletions *d,
 	return rc;
 }
 
+/* Deletes the snapshot files of pruned points, and the unused packs and shadows. */
 static int delete_unused(struct collection *c, struct err *e)
 {
 	struct deletions unused = {0};
@@ -236,12 +252,14 @@ static int delete_unused(struct collection *c, struct err *e)
 	return rc;
 }
 
+/* Prunes the points, deletes the unused packs, and then rewrites the sparse and small packs. */
 static int collect(struct collection *c, struct err *e)
 {
 	struct repository *r = c->r;
 	struct buf blobs = {0};
 	int rc = choose_points(c, e);
 
+	CHECK(r->lock.is_exclusive); /* B11: a collection has asked for the exclusive lock */
 	if (rc < 0)
 		return rc;
 	buf_append(&c->deletions.snapshots, r->forgotten.data, r->forgotten.len);
@@ -249,9 +267,9 @@ static int collect(struct collection *c, struct err *e)
 	buf_append(&c->deletions.indexes, r->damaged_indexes.data, r->damaged_indexes.len);
 	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE survivors (pack INTEGER PRIMARY KEY)", "");
 	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++)
-		judge_pack(c, ITEMS(struct target_file, &r->packs) + i, &blobs);
+		classify_pack(c, ITEMS(struct target_file, &r->packs) + i, &blobs);
 	buf_free(&blobs);
-	rc = check_survivors(r, e);
+	rc = verify_kept_duplicates(r, e);
 	if (rc == 0)
 		rc = delete_unused(c, e);
 	r->result.forgotten = rc == 0 ? c->forgotten : 0;
@@ -263,6 +281,7 @@ static int collect(struct collection *c, struct err *e)
 	return rc < 0 ? rc : deletions_run(r, &c->deletions, true, e);
 }
 
+/* Fails if the point that the request wants to prune does not exist, or is on hold. */
 static int check_forgettable(const struct repository *r, struct err *e)
 {
 	const struct point *p = points_find(r, r->request.point, e);
@@ -318,8 +337,9 @@ int foresee_run(struct repository *r, struct err *e)
 	return rc;
 }
 
-/* Snapshot files go first, so that no point is listed without its data, and `config` goes last. A commit follows each
- * listing, so that a deposed owner cannot delete the files of a later repository at the same path. */
+/* Deletes the snapshot files first, so that no point is listed without its data, and `config` last. A commit after each
+ * listing proves that this node still owns the repository, so a former owner cannot delete the files of a later
+ * repository at the same path. */
 int destroy_run(struct repository *r, struct err *e)
 {
 	static const char *const directories[] = {"snapshots",     "index", "data", DELETION_LISTS, LOOKUP_DIRECTORY,

@@ -65,6 +65,7 @@ int key_derive(const char *password, const struct buf *salt, uint64_t n, uint64_
 	return 0;
 }
 
+/* Encrypts the @n bytes at @p into @ret. In CTR mode, the same call also decrypts. */
 static void encrypt_with(const EVP_CIPHER *cipher, const uint8_t *key, const uint8_t *iv, const uint8_t *p, size_t n,
 			 uint8_t *ret)
 {
@@ -76,7 +77,8 @@ static void encrypt_with(const EVP_CIPHER *cipher, const uint8_t *key, const uin
 	EVP_CIPHER_CTX_free(ctx);
 }
 
-/* Poly1305-AES is Poly1305 whose key is r, followed by the nonce encrypted with k. */
+/* Computes the Poly1305-AES MAC of the @n bytes of ciphertext that follow the nonce at @sealed. That is Poly1305 with a
+ * one-time key: mac_r, followed by the nonce encrypted with mac_k. */
 static void authenticate(const struct key *key, const uint8_t *sealed, size_t n, uint8_t ret[MAC_BYTES])
 {
 	EVP_MAC_CTX *ctx = EVP_MAC_CTX_new(poly1305);

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Deletes files from a repository (B12): new packs, new index files, a list, its commit, and only then the deletions.
- */
+ * Deletes files from a repository in a crash-safe order (B12).
+ *
+ * The replacement packs and index files are uploaded first, then a list of the files to delete. The list's ID is
+ * committed to the state, and only then are the files deleted. After a crash, the next owner finishes the list. */
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
 #include <jansson.h>
 #include <string.h>
 
-#define SPARE_SEC        (7 * 86400) /* for the uploads of a backup that keeps failing */
-#define SMALL_FILE_BLOBS 10000
+#define SPARE_SEC        (7 * 86400) /* how long the uploads of an unfinished backup are kept */
+#define SMALL_FILE_BLOBS 10000       /* index files with fewer blobs are merged */
 
 static bool spares_nothing;
 
@@ -22,7 +24,8 @@ int64_t deletions_spare_since(void)
 	return spares_nothing ? INT64_MAX : (int64_t)(clock_wall() / USEC_PER_SEC) - SPARE_SEC;
 }
 
-/* The blobs stay encrypted as they are. With @marks a damaged one is doubt (B13); without, it is left out. */
+/* Copies blobs from the pack in row @pack to @w, without encrypting them again. With @marks, copies only the used
+ * blobs, and fails if one of them is damaged (B13). Without @marks, copies all blobs that are intact. */
 static int copy_blobs(struct repository *r, struct writer *w, int64_t pack, const struct marks *marks, struct err *e)
 {
 	struct buf content = {0}, blobs = {0}, plain = {0};
@@ -75,8 +78,8 @@ int deletions_repack(struct repository *r, const struct buf *packs, const struct
 	return rc;
 }
 
-/* Adds the index files that @s names to @ret, and takes all of those out of the cache. The packs that still count are
- * then indexed again. */
+/* Appends the index files that the query @s returns to @ret, and removes all files in @ret from the cache. The next
+ * index_write() then lists their usable packs in new files. */
 static void retire_files(struct repository *r, struct sqlite3_stmt *s, struct buf *ret)
 {
 	while (cache_next(r->cache, s)) {
@@ -89,6 +92,8 @@ static void retire_files(struct repository *r, struct sqlite3_stmt *s, struct bu
 	(void)CACHE_RUN(r->cache, "DELETE FROM listed WHERE file NOT IN (SELECT id FROM files)", "");
 }
 
+/* Appends the index files to replace to @ret. These are the files that list a dropped, damaged pack. With @tidies, they
+ * are also the files that list any unusable pack, overlap with another file, or are small. */
 static void select_index_files(struct repository *r, bool tidies, struct buf *ret)
 {
 	int64_t next = (int64_t)r->state.next, since = deletions_spare_since(), small = SMALL_FILE_BLOBS;
@@ -124,6 +129,7 @@ static json_t *ids_json(const struct buf *ids)
 	return array;
 }
 
+/* Returns the JSON of the deletion list for @d. Its field "requires" names the index files that remain. */
 static json_t *make_list(struct repository *r, const struct deletions *d)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name FROM files", "");
@@ -150,10 +156,13 @@ static int remove_listed(struct repository *r, const json_t *list, const char *d
 	return rc;
 }
 
-static int carry_out(struct repository *r, const json_t *list, struct err *e)
+/* Deletes the files on the committed @list: snapshot files, then index files, then packs (B12). */
+static int delete_listed_files(struct repository *r, const json_t *list, struct err *e)
 {
-	int rc = remove_listed(r, list, "snapshots", e);
+	int rc;
 
+	CHECK(r->state.deletions[0]); /* B12: the state names the list until all its files are deleted */
+	rc = remove_listed(r, list, "snapshots", e);
 	if (rc == 0)
 		rc = remove_listed(r, list, "index", e);
 	if (rc == 0)
@@ -173,6 +182,7 @@ static void parse_ids(const json_t *list, const char *name, struct buf *ret)
 			buf_append(ret, &id, sizeof id);
 }
 
+/* Returns whether all index files that remained when @list was written still exist. */
 static bool has_required_files(struct repository *r, const json_t *list)
 {
 	struct buf required = {0};
@@ -186,9 +196,9 @@ static bool has_required_files(struct repository *r, const json_t *list)
 	return has_all;
 }
 
-/* restic has rewritten the index since the commit, and may have kept a listed pack instead of its replacement. The pack
- * must still go, because the list's author may yet delete it. So its blobs are copied, and a new list replaces this
- * one. */
+/* Replaces an unfinished deletion list after restic has rewritten the index. restic may have kept a pack on the list
+ * instead of its replacement. That pack must still be deleted, because the list's author may yet delete it. So its
+ * blobs are copied to a new pack first. */
 static int replace_list(struct repository *r, const json_t *list, struct err *e)
 {
 	struct deletions d = {0};
@@ -213,6 +223,7 @@ static int replace_list(struct repository *r, const json_t *list, struct err *e)
 	return rc;
 }
 
+/* Reads the deletion list that the state names, and completes it. */
 static int finish_list(struct repository *r, struct err *e)
 {
 	json_t *list = NULL;
@@ -220,13 +231,14 @@ static int finish_list(struct repository *r, struct err *e)
 	int rc = id_parse(r->state.deletions, &id) ? repository_read(r, DELETION_LISTS, &id, &list, e) : -ENOENT;
 
 	if (rc == 0) {
-		rc = has_required_files(r, list) ? carry_out(r, list, e) : replace_list(r, list, e);
+		rc = has_required_files(r, list) ? delete_listed_files(r, list, e) : replace_list(r, list, e);
 		json_decref(list);
 		return rc;
 	}
 	if (rc != -ENOENT && rc != -EBADMSG)
 		return rc;
-	/* Newer points prove that the list was finished, and that only the store has gone back. */
+	/* The list is missing or damaged. If the target has newer points than the state, the list was finished, and
+	 * only the stored state is out of date. */
 	if (!r->has_adopted && !r->request.accept_loss)
 		return err_set(e, -EBADMSG,
 			       DELETION_LISTS "/%s is missing or damaged; repair the target, or accept the loss",
@@ -235,7 +247,7 @@ static int finish_list(struct repository *r, struct err *e)
 	return 0;
 }
 
-/* The first commit proves that no other run has finished the list meanwhile. */
+/* The first commit proves that the state is current, so no other run has finished the list meanwhile. */
 int deletions_resume(struct repository *r, struct err *e)
 {
 	int rc = state_commit(r, NULL, e);
@@ -254,6 +266,7 @@ static void remove_all(struct repository *r, const char *directory, const struct
 				    NULL);
 }
 
+/* Subtracts the sizes of the deleted @packs from r->stored_bytes. */
 static void count_freed(struct repository *r, const struct buf *packs)
 {
 	for (size_t i = 0; i < COUNT(struct id, packs); i++) {
@@ -264,6 +277,7 @@ static void count_freed(struct repository *r, const struct buf *packs)
 	}
 }
 
+/* Uploads and commits the deletion list for @d, deletes its files, and commits that the list is finished. */
 static int commit_list(struct repository *r, const struct deletions *d, struct err *e)
 {
 	json_t *list = make_list(r, d);
@@ -279,7 +293,7 @@ static int commit_list(struct repository *r, const struct deletions *d, struct e
 	if (rc == 0)
 		rc = state_commit(r, NULL, e);
 	if (rc == 0)
-		rc = carry_out(r, list, e);
+		rc = delete_listed_files(r, list, e);
 	if (rc == 0) {
 		count_freed(r, &d->packs);
 		rc = state_commit(r, NULL, e);
@@ -298,7 +312,8 @@ void deletions_free(struct deletions *d)
 	buf_free(&d->packs);
 }
 
-/* Lists and temporary files that exist before a commit succeeds were left by earlier runs. */
+/* Also removes leftover deletion lists and temporary files. They are listed before the commit, so a successful commit
+ * proves that they are from earlier runs. */
 int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e)
 {
 	struct buf lists = {0}, temporary = {0};
@@ -323,7 +338,7 @@ int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct
 	return rc;
 }
 
-/* Entries of missing packs stay: they do not count, and the listing may be wrong. */
+/* Keeps the index entries of missing packs: such entries are ignored anyway, and the target's listing may be wrong. */
 int deletions_repair(struct repository *r, struct err *e)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT id FROM packs WHERE is_damaged AND counts", "");

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads and writes disks over NBD. */
+ * Reads and writes disks over NBD, or as regular files. A background thread reads and hashes the next batch of chunks
+ * while the caller processes the current batch. */
 #include "features/backup/repository/device.h"
 
 #include <errno.h>
@@ -14,6 +15,7 @@
 #define SECTOR_BYTES 4096u
 #define UNKNOWN      0xff
 
+/* Sets @e from the last error of libnbd or from errno, and returns -ENOSPC or -EIO. */
 static int fail(const struct device *d, const char *verb, struct err *e)
 {
 	const char *text = d->nbd ? nbd_get_error() : strerror(errno);
@@ -70,13 +72,15 @@ void device_close(struct device *d)
 	free_batches(d);
 }
 
-/* A chunk with parts of different kinds is read. */
+/* Sets the @kind of the chunks that overlap the bytes from @offset to @end. A chunk with parts of different kinds
+ * becomes CHUNK_DATA, and so is read. */
 static void set_kind(struct device *d, uint64_t offset, uint64_t end, uint8_t kind)
 {
 	for (uint64_t i = offset / d->disk->chunk_bytes; i < d->kinds.len && i * d->disk->chunk_bytes < end; i++)
 		d->kinds.data[i] = d->kinds.data[i] == UNKNOWN || d->kinds.data[i] == kind ? kind : CHUNK_DATA;
 }
 
+/* Records the extents of an NBD block status reply. In a view, a hole that is not zeroes means "unchanged". */
 static int extents_cb(void *ctx, const char *context, uint64_t offset, uint32_t *entries, size_t n, int *error)
 {
 	struct device *d = ctx;
@@ -120,6 +124,7 @@ int device_map(struct device *d, const struct disk *disk, struct err *e)
 	return 0;
 }
 
+/* Assigns the next CHUNK_DATA chunks, and memory for them, to the batch @b. */
 static void plan_batch(struct device *d, struct batch *b)
 {
 	uint32_t chunk_bytes = d->disk->chunk_bytes;
@@ -149,7 +154,8 @@ static int wait_for_all(struct device *d, const int64_t *cookies, size_t n)
 	return 0;
 }
 
-/* Reads or releases the batch, with one request for adjacent chunks. */
+/* Reads the chunks of @b, or with @releases sends a TRIM that lets the view discard them. Adjacent chunks share a
+ * request. Returns 0 or -1. */
 static int transfer(struct device *d, const struct batch *b, bool releases)
 {
 	int64_t cookies[BATCH_CHUNKS];
@@ -175,20 +181,22 @@ static int transfer(struct device *d, const struct batch *b, bool releases)
 static int read_file(const struct device *d, const struct batch *b)
 {
 	progress.activity++;
-	errno = EIO; /* for a short read */
+	errno = EIO; /* a short read does not set errno */
 	for (const struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
 		if (pread(d->file, c->data, c->length, (off_t)(c->number * d->disk->chunk_bytes)) != (ssize_t)c->length)
 			return -1;
 	return 0;
 }
 
-/* A restore replaces what it cannot read. */
+/* Returns whether the last failed read can be ignored: a restore overwrites the blocks of its destination that it
+ * cannot read. */
 static bool may_skip_failed_read(const struct device *d)
 {
 	return d->nbd && d->input->holds != REPOSITORY_HOLDS_ZEROES && nbd_get_errno() == EIO;
 }
 
-static int skip_batch(struct device *d, struct err *e)
+/* Waits for the outstanding requests of a failed batch, and discards their results. */
+static int drain_requests(struct device *d, struct err *e)
 {
 	int64_t cookie;
 
@@ -201,8 +209,9 @@ static int skip_batch(struct device *d, struct err *e)
 	return 0;
 }
 
-/* Halves the range until only its lost sectors fail. A broken view fails a flush too, and has lost nothing. */
-static int read_intact(struct device *d, uint8_t *data, uint64_t offset, size_t n)
+/* Reads a range, and replaces unreadable sectors by zeroes (B20). It finds them by halving the range after each EIO. A
+ * flush then tells a lost sector from a broken view, which fails every request. */
+static int read_around_lost_sectors(struct device *d, uint8_t *data, uint64_t offset, size_t n)
 {
 	size_t half = (n / 2 + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
 
@@ -212,25 +221,28 @@ static int read_intact(struct device *d, uint8_t *data, uint64_t offset, size_t 
 	if (nbd_get_errno() != EIO)
 		return -1;
 	if (n > SECTOR_BYTES)
-		return read_intact(d, data, offset, half) < 0 ? -1
-							      : read_intact(d, data + half, offset + half, n - half);
+		return read_around_lost_sectors(d, data, offset, half) < 0
+			       ? -1
+			       : read_around_lost_sectors(d, data + half, offset + half, n - half);
 	memset(data, 0, n);
 	d->lost_bytes += n;
 	return nbd_flush(d->nbd, 0);
 }
 
+/* Reads the batch @b. After an EIO, reads around the lost sectors if the input has `skips_lost`. */
 static int read_chunks(struct device *d, const struct batch *b)
 {
 	int rc = transfer(d, b, false);
 
 	if (rc == 0 || !d->input->skips_lost || nbd_get_errno() != EIO)
 		return rc;
-	rc = skip_batch(d, NULL);
+	rc = drain_requests(d, NULL);
 	for (const struct chunk *c = b->chunks; rc == 0 && c < b->chunks + b->n; c++)
-		rc = read_intact(d, c->data, c->number * d->disk->chunk_bytes, c->length);
+		rc = read_around_lost_sectors(d, c->data, c->number * d->disk->chunk_bytes, c->length);
 	return rc;
 }
 
+/* Reads and hashes the next batch, in the read-ahead thread. A view's chunks are released once they are read. */
 static int read_batch(struct task *t)
 {
 	struct device *d = CONTAINER_OF(t, struct device, reader);
@@ -238,7 +250,7 @@ static int read_batch(struct task *t)
 
 	plan_batch(d, b);
 	if ((d->nbd ? read_chunks(d, b) : read_file(d, b)) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
-		return may_skip_failed_read(d) ? skip_batch(d, &t->e) : fail(d, "read", &t->e);
+		return may_skip_failed_read(d) ? drain_requests(d, &t->e) : fail(d, "read", &t->e);
 	for (struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
 		c->id = memcmp(c->data, zeroes(), c->length) == 0 ? *zero_id(&d->zero, c->number)
 								  : id_of(c->data, c->length);
@@ -291,8 +303,8 @@ static int send_zeroes(struct device *d, uint64_t offset, uint64_t n, uint32_t f
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e)
 {
 	progress.activity++;
-	if (!d->nbd) {          /* the file is new, and needs no zeroes */
-		errno = ENOSPC; /* for a short write */
+	if (!d->nbd) {          /* a regular file is new, so zeroes need not be written */
+		errno = ENOSPC; /* a short write does not set errno */
 		return !p || pwrite(d->file, p, n, (off_t)offset) == (ssize_t)n ? 0 : fail(d, "write", e);
 	}
 	if (p)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A view or a volume, through libnbd, or the file of an image. Its errors are -ENOSPC or -EIO. */
+ * The disk that a backup reads or a restore writes: a view or a volume over NBD, or the regular file of an image. I/O
+ * errors are -ENOSPC or -EIO. */
 #ifndef KEDGE_REPOSITORY_DEVICE_H
 #define KEDGE_REPOSITORY_DEVICE_H
 
@@ -9,6 +10,7 @@
 #define BATCH_CHUNKS      (BATCH_BYTES / CHUNK_BYTES_MIN)
 #define DEVICE_UNREADABLE 1
 
+/* What the block status says about a chunk: it must be read, is all zeroes, or is the same as in the base point. */
 enum chunk_kind { CHUNK_DATA, CHUNK_ZEROES, CHUNK_UNCHANGED };
 
 struct chunk {
@@ -18,18 +20,19 @@ struct chunk {
 	struct id id;
 };
 
+/* Chunks that are read together, up to BATCH_BYTES. */
 struct batch {
 	struct chunk chunks[BATCH_CHUNKS];
 	size_t n;
 	struct buf memory;
 };
 
-/* Zero-initialize. */
+/* An open disk. Zero-initialize. */
 struct device {
 	uint64_t bytes;
-	struct buf kinds;    /* an enum chunk_kind for each chunk, in a byte */
-	uint64_t data_bytes; /* in the chunks of CHUNK_DATA */
-	uint64_t lost_bytes; /* that were stored as zeroes; valid after device_close() */
+	struct buf kinds;    /* one byte for each chunk, which holds its enum chunk_kind */
+	uint64_t data_bytes; /* the total size of the chunks of kind CHUNK_DATA */
+	uint64_t lost_bytes; /* unreadable bytes that were replaced by zeroes; valid after device_close() */
 	/* private */
 	const struct repository_disk *input;
 	struct nbd_handle *nbd; /* NULL for a regular file */
@@ -41,27 +44,35 @@ struct device {
 	uint64_t position;
 };
 
-/* [main] Takes @fd. */
+/* [main] Opens the disk @input on @fd, an NBD socket or a regular file, and takes ownership of @fd. -EINVAL: the disk
+ * is empty or too large. */
 int device_open(struct device *d, const struct repository_disk *input, int fd, struct err *e) KEDGE_MUST_CHECK;
+/* [main] Waits for the read-ahead, disconnects, and frees the buffers. May be called more than once. */
 void device_close(struct device *d);
 
-/* [main] Sets `kinds` for the chunks of @disk, which is not larger than the device. */
+/* [main] Queries the device's block status, and sets `kinds` for each chunk of @disk. @disk must not be larger than the
+ * device. */
 int device_map(struct device *d, const struct disk *disk, struct err *e) KEDGE_MUST_CHECK;
-/* [main] The next chunks of CHUNK_DATA with their ids, valid until the next call. The following batch is read
- * meanwhile. Do not ask for more than there are. In the destination of a restore, the ids of a batch with an
- * unreadable block are all zero bits, and so match no chunk. */
+/* [main] Returns in @ret the next batch of CHUNK_DATA chunks, with their IDs. The batch is valid until the next call,
+ * and the following batch is read meanwhile. Do not call this after the last batch.
+ *
+ * If the destination of a restore has an unreadable block, all IDs of that batch are zero bits, and so match no
+ * chunk. */
 int device_read(struct device *d, const struct batch **ret, struct err *e) KEDGE_MUST_CHECK;
 
-/* [main] Frees what mapping and reading needed, after the last batch. */
+/* [main] Frees the memory of device_map() and device_read(). Call it after the last batch. */
 void device_stop_reading(struct device *d);
 
-/* [any] Not for a regular file. The destination of a restore may be DEVICE_UNREADABLE. */
+/* [any] Reads @n bytes at @offset, over NBD only. For the destination of a restore, an unreadable block returns
+ * DEVICE_UNREADABLE instead of an error. */
 int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e) KEDGE_MUST_CHECK;
-/* [any] A NULL @p writes zeroes. */
+/* [any] Writes the @n bytes at @p to @offset, or @n zero bytes if @p is NULL. */
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
-/* Zeroes that the server cannot take for a TRIM. */
+/* [any] Writes zeroes with the NBD flag NO_HOLE, so that the server cannot treat the request as a TRIM. */
 int device_zero(struct device *d, uint64_t offset, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+/* [any] Sends an NBD TRIM for @n bytes at @offset. */
 int device_trim(struct device *d, uint64_t offset, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+/* [any] Sends an NBD flush. Does nothing for a regular file. */
 int device_flush(struct device *d, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Serves the disks of a point over NBD, read-only, with the volume engine's server. */
+ * Serves the disks of a restore point over NBD, read-only, using the volume engine's NBD server. */
 #include "features/backup/repository/internal.h"
 
 #include "features/backup/repository/shadows/shadows.h"
@@ -15,12 +15,13 @@
 struct exported {
 	struct cursor cursor;
 	struct zero_ids zero;
-	struct shadow_reader shadow; /* instead of the chunks, if it has a disk */
+	struct shadow_reader shadow; /* used instead of the cursor if shadow.disk is set */
 };
 
+/* A slot in the cache of recently read chunks. */
 struct recent {
 	struct id id;
-	struct buf content; /* empty: unused */
+	struct buf content; /* empty if the slot is unused */
 };
 
 struct export
@@ -34,7 +35,7 @@ struct export
 	uv_poll_t listener;
 };
 
-/* The empty name is the first disk. */
+/* Opens the disk @name for an NBD client. An empty name selects the first disk. */
 static int open_cb(void *ctx, const char *name, bool is_asked, struct nbd_export *ret)
 {
 	struct export *x = ctx;
@@ -60,6 +61,7 @@ static bool list_cb(void *ctx, size_t i, char ret[NAME_BYTES_MAX])
 	return i < x->manifest.n_disks;
 }
 
+/* Sets @ret to the content of @chunk, which is valid until the next call. */
 static int load_chunk(struct export *x, struct exported *d, uint64_t chunk, const uint8_t **ret, struct err *e)
 {
 	struct recent *recent = &x->recent[chunk % RECENT_CHUNKS];
@@ -108,7 +110,7 @@ static void submit_cb(void *ctx, struct nbd_request *request)
 	supervisor_set_idle(false);
 	if (request->req.kind == VOLUME_READ)
 		rc = read_range(x, request->volume, &request->req, &e);
-	/* A collection that began before this export may have moved the blob. */
+	/* A prune that began before this export may have moved the blob to another pack, so reload the index. */
 	if (rc == -EREMCHG && index_load(x->r, &e) == 0)
 		rc = read_range(x, request->volume, &request->req, &e);
 	supervisor_set_idle(true);
@@ -117,6 +119,7 @@ static void submit_cb(void *ctx, struct nbd_request *request)
 	nbd_request_done(request, rc < 0 ? -EIO : 0);
 }
 
+/* Answers an NBD block status request, and reports all-zero chunks as holes. */
 static void extents_cb(void *ctx, struct nbd_request *request)
 {
 	struct exported *d = request->volume;
@@ -162,7 +165,8 @@ static void listener_cb(uv_poll_t *poll, int status, int events)
 	nbd_server_take_over(x->server, x->inputs.start_fd);
 }
 
-/* The server's own socket is private to the cache. Clients arrive on the supervisor's. */
+/* Runs the NBD server until the process is cancelled. Clients connect to the listening socket that the supervisor sent.
+ * The server's own socket is in the cache directory, and is not used. */
 static int serve(struct export *x, struct err *e)
 {
 	const struct nbd_callbacks callbacks = {.ctx = x,
@@ -176,7 +180,7 @@ static int serve(struct export *x, struct err *e)
 
 	limits.shared_bytes = limits.connection_bytes;
 	limits.connections = 16;
-	limits.handshake = limits.stall = REPOSITORY_SILENCE; /* the loop waits for the target */
+	limits.handshake = limits.stall = REPOSITORY_SILENCE; /* generous, as the event loop blocks on the target */
 	if (!loop || x->inputs.start_fd < 0 || uv_poll_init(loop, &x->listener, x->inputs.start_fd) < 0)
 		return err_set(e, -EINVAL, "an export needs a listening socket");
 	if (nbd_server_new(loop, cache_path(x->r->cache, "nbd").text, &callbacks, &limits, &x->server, e) < 0)

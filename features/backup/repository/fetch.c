@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The operations of a restore whose volumes are in use (proto/fetch.h). One writes the maps. Then two run side by side:
- * one copies everything that is absent, in the order of packs, and the other only what clients are waiting for. */
+ * The three operations of an instant restore, during which the volumes are already in use (proto/fetch.h).
+ *
+ * FETCH_MAP writes each volume's map of absent blocks. Then two processes run at the same time: FETCH_ABSENT copies all
+ * absent blocks in the order of their packs, and FETCH_WANTED copies the blocks that clients wait for. */
 #include "features/backup/repository/restore.h"
 
 #include "features/backup/repository/lookup.h"
@@ -19,6 +21,7 @@ static uint64_t map_offset(const struct restore *s, size_t i)
 	return fetch_map_offset(s->inputs.disks[i].bytes);
 }
 
+/* Fails unless each disk is stored as chunks, fits its volume, and has an export with the layout of proto/fetch.h. */
 static int check_disks(const struct restore *s, struct err *e)
 {
 	for (size_t i = 0; i < s->inputs.n_disks; i++) {
@@ -42,7 +45,8 @@ static void mark_chunk(const struct disk *disk, uint64_t chunk, uint8_t *map)
 		fetch_set_bit(map, offset / FETCH_BLOCK_BYTES, true);
 }
 
-/* The empty parts of a sparse disk share one tree, which is looked at once. */
+/* Marks the blocks of all non-zero chunks of @disk as absent in @map. The empty ranges of a sparse disk share one tree,
+ * which is skipped once it is known to be empty. */
 static int build_map(struct restore *s, const struct disk *disk, uint8_t *map, struct err *e)
 {
 	const struct zero_ids zero = zero_ids(disk);
@@ -70,7 +74,8 @@ static int build_map(struct restore *s, const struct disk *disk, uint8_t *map, s
 	return rc;
 }
 
-/* Reading all trees would take longer for a larger disk. Its zeroes are found later instead. */
+/* Marks all blocks of @disk as absent, because reading its trees would delay the VM's start in proportion to the disk's
+ * size. The blocks of zeroes are found later (R1). */
 static void mark_all(const struct disk *disk, uint8_t *map)
 {
 	const uint64_t blocks = fetch_round_up(disk->bytes, FETCH_BLOCK_BYTES) / FETCH_BLOCK_BYTES;
@@ -80,7 +85,8 @@ static void mark_all(const struct disk *disk, uint8_t *map)
 		fetch_set_bit(map, block, true);
 }
 
-/* The volume is new. What an earlier attempt has marked in addition are zeroes. */
+/* Writes and flushes the map of each disk. All-zero parts of a map are skipped, because the volume is new. Bits that an
+ * earlier attempt has left there are harmless: those blocks are zeroes in the restore point. */
 static int write_maps(struct restore *s, struct err *e)
 {
 	int rc = check_disks(s, e);
@@ -108,15 +114,15 @@ int fetch_map_run(struct repository *r, struct err *e)
 	return restore_perform(r, write_maps, e);
 }
 
-/* ---- filling ---- */
+/* ---- filling absent blocks ---- */
 
-/* Goes through the chunks of one disk, in ascending order. */
+/* Schedules the chunks of one disk for download, in ascending order. */
 struct planner {
 	struct restore *s;
 	size_t disk;
 	struct cursor cursor;
 	struct zero_ids zero;
-	uint64_t next; /* the chunks below it are dealt with */
+	uint64_t next; /* chunks with a lower number have been handled */
 };
 
 static struct planner planner_of(struct restore *s, size_t i)
@@ -124,7 +130,8 @@ static struct planner planner_of(struct restore *s, size_t i)
 	return (struct planner){s, i, {.r = s->r, .disk = s->disks[i]}, zero_ids(s->disks[i]), 0};
 }
 
-/* @chunk is zeroes. Those that follow it in the same tree go with it. */
+/* Tells the volume that @chunk is all zeroes. The same request covers the all-zero chunks that directly follow in the
+ * same tree. */
 static int report_zeroes(struct planner *p, uint64_t chunk, struct err *e)
 {
 	const struct disk *disk = p->cursor.disk;
@@ -137,7 +144,8 @@ static int report_zeroes(struct planner *p, uint64_t chunk, struct err *e)
 			   (p->next - 1 - chunk) * disk->chunk_bytes + disk_chunk_length(disk, p->next - 1), e);
 }
 
-/* R6: only what the repository certainly cannot supply is damaged, and only its index can tell. */
+/* Schedules the download of @chunk, or tells the volume that the chunk is zeroes or damaged. A chunk is reported as
+ * damaged only if the loaded index lacks it, because a miss in the lookup files proves nothing (R6). */
 static int plan_chunk(struct planner *p, uint64_t chunk, struct err *e)
 {
 	struct id id;
@@ -156,6 +164,7 @@ static int plan_chunk(struct planner *p, uint64_t chunk, struct err *e)
 	return rc == -EBADMSG && !lookup_is_open(p->s->r) ? restore_note_damage(p->s, p->disk, chunk, e) : rc;
 }
 
+/* Reads the map of disk @i, and schedules every chunk that has an absent block. */
 static int plan_absent(struct restore *s, size_t i, struct err *e)
 {
 	const uint64_t per_chunk = s->disks[i]->chunk_bytes / FETCH_BLOCK_BYTES;
@@ -197,7 +206,7 @@ static int compare_numbers(const void *a, const void *b)
 	return (*(const uint64_t *)a > *(const uint64_t *)b) - (*(const uint64_t *)a < *(const uint64_t *)b);
 }
 
-/* Together, they take as few round trips as one. */
+/* Searches the lookup files for all @n @chunks at once, which takes as few round trips as searching for one chunk. */
 static int look_up(struct planner *p, const uint64_t *chunks, size_t n, struct err *e)
 {
 	struct id ids[FETCH_WANTED_MAX];
@@ -213,11 +222,12 @@ static int look_up(struct planner *p, const uint64_t *chunks, size_t n, struct e
 	return lookup_find(p->s->r, false, ids, n_ids, e);
 }
 
-/* Of all disks. */
+/* The result of polling all disks: the number of blocks that clients wait for, and of disks that are complete. */
 struct demand {
 	size_t n_wanted, n_complete;
 };
 
+/* Reads which blocks the clients of one disk wait for, schedules their chunks, and updates @demand. */
 static int plan_wanted(struct planner *p, struct demand *demand, struct err *e)
 {
 	struct restore *s = p->s;
@@ -242,7 +252,8 @@ static int plan_wanted(struct planner *p, struct demand *demand, struct err *e)
 	return rc;
 }
 
-/* A retreat makes the planned rows invalid. Their blocks are still wanted in the next round. */
+/* Polls all disks once, and copies the blocks that clients wait for. If lookup_retreat() has invalidated the scheduled
+ * rows meanwhile, nothing is copied; the next poll returns the same blocks. */
 static int serve_wanted(struct restore *s, struct planner *planners, struct demand *ret, struct err *e)
 {
 	const unsigned retreats = s->r->retreats;
@@ -260,7 +271,8 @@ static int serve_wanted(struct restore *s, struct planner *planners, struct dema
 	return lookup_may_explain(s->r, rc) ? lookup_retreat(s->r, e) : rc;
 }
 
-/* R10: unless it ends with the restore, its lock stays for the successor. */
+/* Polls for wanted blocks and copies them, until no disk has absent blocks. If the process is interrupted or fails, its
+ * lock file stays, and protects the restore point until the next process starts (R10). */
 static int copy_wanted(struct restore *s, struct err *e)
 {
 	struct planner planners[REPOSITORY_DISKS_MAX];

@@ -16,7 +16,8 @@
 #define ENCODING_ZSTD   2
 #define MANIFEST_FORMAT 1
 #define SHADOWS_FORMAT  2
-/* Go's file modes: a directory with 0700, and 0600. Constant times keep trees deterministic. */
+/* Fixed fields of tree entries. The modes are in Go's encoding: 0700 for a directory, 0600 for a file. Constant times
+ * give equal content equal tree IDs. */
 #define DIRECTORY_FIELDS "\"type\":\"dir\",\"mode\":2147484096"
 #define FILE_FIELDS      "\"type\":\"file\",\"mode\":384"
 #define TIME_FIELDS      "\"mtime\":\"2000-01-01T00:00:00Z\",\"atime\":\"2000-01-01T00:00:00Z\""
@@ -26,7 +27,8 @@ static const char *text_of(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
-/* A missing number is 0. */
+/* Reads the number @key of @object, or 0 if the key is missing. Returns false unless the value is a number from 0 to
+ * @max. */
 static bool number_of(const json_t *object, const char *key, uint64_t max, uint64_t *ret)
 {
 	const json_t *json = json_object_get(object, key);
@@ -279,7 +281,7 @@ static bool parse_node(const json_t *json, struct tree_node *ret)
 
 int tree_parse(const struct buf *json, struct buf *ret)
 {
-	/* restic writes inode numbers that exceed jansson's integers. */
+	/* Parse integers as doubles, because restic writes inode numbers that overflow jansson's integers. */
 	json_t *root = json_loadb((char *)json->data, json->len, JSON_DECODE_INT_AS_REAL, NULL);
 	const json_t *nodes = json_object_get(root, "nodes");
 	bool is_valid = json_is_array(nodes) || json_is_null(nodes);
@@ -312,7 +314,7 @@ void tree_free(struct buf *tree)
 	buf_free(tree);
 }
 
-/* Kedge's own fields are tags, because `restic tag` and `restic copy` drop fields that they do not know. */
+/* Kedge's own fields are stored as tags, because `restic tag` and `restic copy` drop unknown JSON fields. */
 int point_print(const struct point *p, struct buf *ret)
 {
 	const struct repository_point *info = &p->info;
@@ -355,6 +357,7 @@ int point_print(const struct point *p, struct buf *ret)
 	return 0;
 }
 
+/* Returns the rest of the first tag that begins with @prefix, or "". */
 static const char *tag_value(const json_t *tags, const char *prefix)
 {
 	for (size_t i = 0; i < json_array_size(tags); i++) {

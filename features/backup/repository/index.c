@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads index files into the cache and writes new ones. An entry counts only if its pack exists (B11). */
+ * Reads index files into the cache, and writes new index files. An index entry is used only if its pack exists on the
+ * target with the right size (B11). */
 #include "features/backup/repository/index_file.h"
 #include "features/backup/repository/prefetch.h"
 
@@ -7,14 +8,17 @@
 #include <errno.h>
 #include <string.h>
 
-#define FILE_BLOBS 20000 /* a file ends with the pack that exceeds this, which keeps it below restic's 8 MiB */
+/* An index file ends with the pack that reaches this many blobs, which keeps it below restic's limit of 8 MiB. */
+#define FILE_BLOBS 20000
 
+/* Records the index file @name in the cache, and returns its row. */
 static int64_t add_file(struct repository *r, const struct id *name, const struct index_file *f)
 {
 	return CACHE_RUN(r->cache, "INSERT INTO files VALUES (NULL, ?, ?, ?, ?) RETURNING id", "hiii", name,
 			 index_file_blobs(f), f->point, f->written);
 }
 
+/* Records that the index file in row @file lists the pack in row @pack. */
 static void add_listing(struct repository *r, int64_t pack, int64_t file)
 {
 	(void)CACHE_RUN(r->cache, "REPLACE INTO listed VALUES (?, ?)", "ii", pack, file);
@@ -35,6 +39,7 @@ int64_t index_add_pack(struct repository *r, const struct id *name, struct buf *
 	return pack;
 }
 
+/* Decrypts and parses the index file @name, and adds it and its packs to the cache. -EBADMSG: the file is damaged. */
 static int add_document(struct repository *r, const struct id *name, const struct buf *sealed)
 {
 	struct index_file f = {0};
@@ -53,6 +58,7 @@ static int add_document(struct repository *r, const struct id *name, const struc
 	return is_valid ? 0 : -EBADMSG;
 }
 
+/* Adds a downloaded index file to the cache, or to r->damaged_indexes. */
 static int add_cb(struct repository *r, const struct id *name, const struct buf *sealed, int rc, struct err *e)
 {
 	if (rc == 0)
@@ -103,6 +109,8 @@ static void drop_unlisted_packs(struct repository *r)
 		cache_set_complete(r->cache, NULL);
 }
 
+/* Marks each cached pack as usable if the target has it with the right size, and as unusable otherwise (B11). Also
+ * recomputes r->stored_bytes. */
 static void compare_packs(struct repository *r)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name, bytes, counts, id FROM packs", "");
@@ -123,6 +131,7 @@ static void compare_packs(struct repository *r)
 		r->stored_bytes += ITEMS(struct target_file, &r->packs)[i].bytes;
 }
 
+/* Downloads the header at the end of the pack @file, and parses its blobs into @ret. */
 static int read_header(struct repository *r, const struct target_file *file, struct buf *ret, struct err *e)
 {
 	struct buf sealed = {0}, header = {0};
@@ -151,7 +160,8 @@ bool index_needs_recovery(const struct repository *r)
 	return r->damaged_indexes.len > 0 || r->request.accept_loss || r->request.operation == REPOSITORY_REPAIR;
 }
 
-/* Adds the packs that no index file names, from their own headers, so that a lost index file loses no data. */
+/* Reads the headers of the packs that no index file lists, and adds these packs to the cache. So the loss of an index
+ * file loses no data. */
 static int recover_packs(struct repository *r, struct err *e)
 {
 	struct buf blobs = {0};
@@ -196,8 +206,9 @@ int index_load(struct repository *r, struct err *e)
 	return rc;
 }
 
-/* Adds packs that no file names to @ret, and their rows to @ret_rows. */
-static void gather(struct repository *r, struct index_file *ret, struct buf *ret_rows)
+/* Collects the packs for one new index file: usable packs that no index file lists, up to about FILE_BLOBS blobs. Adds
+ * them to @ret, and their cache rows to @ret_rows. */
+static void collect_unlisted_packs(struct repository *r, struct index_file *ret, struct buf *ret_rows)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache,
 					     "SELECT id, name FROM packs WHERE counts AND name NOT NULL"
@@ -227,10 +238,11 @@ int index_write(struct repository *r, uint64_t point, struct err *e)
 	struct id name;
 	int rc = 0;
 
+	CHECK(r->is_owner); /* B9: only the owner changes the index */
 	for (;; index_file_free(&f)) {
 		text.len = rows.len = 0;
 		f = (struct index_file){.point = (int64_t)point, .written = now};
-		gather(r, &f, &rows);
+		collect_unlisted_packs(r, &f, &rows);
 		index_file_print(&f, &text);
 		if (rows.len == 0 || (rc = repository_write(r, "index", &text, &name, e)) < 0)
 			break;

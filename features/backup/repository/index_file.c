@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Prints and reads index files. A VM cannot start from a backup before its node has read an entry for every chunk, and
- * a general JSON parser would take most of that time. So index_file_scan() follows the literal text that
- * index_file_print() writes, and gives up at the first difference. Other files, such as restic's, are left to
- * index_file_parse(). Whatever the former accepts, the latter reads alike; the fuzzer checks that. */
+ * Prints and parses index files.
+ *
+ * A VM cannot start from a backup before its node has read an index entry for every chunk, and a general JSON parser
+ * would take most of that time. So index_file_scan() matches the literal text that index_file_print() writes, and gives
+ * up at the first difference. index_file_parse() handles other files, such as restic's. A fuzzer checks that both give
+ * the same result for every text that index_file_scan() accepts. */
 #include "features/backup/repository/index_file.h"
 
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
 
-#define DIGITS_MAX 18 /* fit into an int64_t */
+#define DIGITS_MAX 18 /* any number with this many digits fits into an int64_t */
 
 struct index_pack *index_file_add(struct index_file *f)
 {
@@ -59,8 +61,9 @@ void index_file_print(const struct index_file *f, struct buf *ret)
 	buf_printf(ret, "]}\n");
 }
 
-/* ---- Kedge's own text ---- */
+/* ---- the fast scanner for the files that Kedge writes ---- */
 
+/* The text that is not scanned yet. Each take*() function consumes one element, or returns false on a mismatch. */
 struct rest {
 	const uint8_t *p;
 	size_t n;
@@ -83,7 +86,7 @@ static bool take(struct rest *s, const char *literal)
 	return true;
 }
 
-/* JSON forbids leading zeroes. */
+/* Consumes a decimal number of at most @max. Rejects leading zeroes, as JSON does. */
 static bool take_number(struct rest *s, int64_t max, int64_t *ret)
 {
 	size_t n = 0;
@@ -153,7 +156,7 @@ bool index_file_scan(const struct buf *text, struct index_file *ret)
 	return false;
 }
 
-/* ---- any JSON ---- */
+/* ---- the general JSON parser ---- */
 
 bool index_file_parse(const struct buf *text, struct index_file *ret)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The text of an index file. Everything is [any]. */
+ * Converts between an index file's JSON text and its list of packs. All functions are [any]. */
 #ifndef KEDGE_REPOSITORY_INDEX_FILE_H
 #define KEDGE_REPOSITORY_INDEX_FILE_H
 
@@ -10,22 +10,27 @@ struct index_pack {
 	struct buf blobs; /* struct blob */
 };
 
-/* Zero-initialize. */
+/* The content of an index file. Zero-initialize. */
 struct index_file {
-	int64_t point, written; /* 0 in restic's files */
-	struct buf packs;       /* struct index_pack */
+	/* The number of the backup that wrote the file, and the time in seconds since 1970; both are 0 in restic's
+	 * files. */
+	int64_t point, written;
+	struct buf packs; /* struct index_pack */
 };
 
-/* The pack belongs to @f, and is valid until the next one is added. */
+/* Appends an empty pack to @f, and returns it. The pointer is valid until the next pack is added. */
 struct index_pack *index_file_add(struct index_file *f);
+/* Returns the number of blobs in all packs of @f. */
 int64_t index_file_blobs(const struct index_file *f);
+/* Frees the content of @f, and leaves it empty. */
 void index_file_free(struct index_file *f);
 
-/* Appends to @ret. */
+/* Appends the JSON text of @f to @ret. */
 void index_file_print(const struct index_file *f, struct buf *ret);
-/* These replace the content of @ret, and leave it empty if they fail. The first accepts only what index_file_print()
- * writes, and the second any JSON. */
+/* Parses @text quickly, but accepts only the exact layout that index_file_print() writes. Replaces the content of @ret.
+ * On failure, returns false and leaves @ret empty. */
 bool index_file_scan(const struct buf *text, struct index_file *ret) KEDGE_MUST_CHECK;
+/* Like index_file_scan(), but slower, and accepts any JSON layout. */
 bool index_file_parse(const struct buf *text, struct index_file *ret) KEDGE_MUST_CHECK;
 
 #endif

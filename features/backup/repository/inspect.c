@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The operations that describe a target, a repository or a point. */
+ * The operations that inspect a target, a repository or a restore point: LIST, SHOW, BROWSE, FIND and PROBE. */
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
@@ -18,6 +18,7 @@ int list_run(struct repository *r, struct err *e)
 	return rc;
 }
 
+/* Reads the file @node of a restore point into a memfd, and sends that to the supervisor. */
 static int send_file(struct repository *r, const struct tree_node *node, struct err *e)
 {
 	struct repository_file file = {0};
@@ -75,6 +76,7 @@ int show_run(struct repository *r, struct err *e)
 	return rc;
 }
 
+/* Sends the directory @name to the supervisor, unless the name is hidden, invalid, too long or filtered out. */
 static void entry_cb(void *ctx, const char *name, uint64_t bytes)
 {
 	const struct target *t = ctx;
@@ -94,6 +96,7 @@ int browse_run(struct repository *r, struct err *e)
 	return r->target.driver->list(&r->target, NULL, entry_cb, &r->target, e);
 }
 
+/* Checks that the test file of another node's probe is visible, which shows that both nodes use the same storage. */
 static int find_other_probe(struct repository *r, struct buf *seen, struct err *e)
 {
 	struct id id = id_of(r->request.previous, strlen(r->request.previous));
@@ -106,7 +109,8 @@ static int find_other_probe(struct repository *r, struct buf *seen, struct err *
 	return rc;
 }
 
-/* With a second file, the listing has a second page, as that of a large repository has. */
+/* Tests listing: writes a second file, and checks that both files are listed. With one file per page, this also tests
+ * the paging that a large repository needs. */
 static int probe_listing(struct repository *r, const struct id *first, struct err *e)
 {
 	struct id second = id_of(first, sizeof *first);
@@ -127,6 +131,7 @@ static int probe_listing(struct repository *r, const struct id *first, struct er
 	return rc < 0 ? rc : removed;
 }
 
+/* Writes, reads, lists and deletes a test file. On success, @ret_deleted is the name of that file. */
 static int probe_writable(struct repository *r, struct target_name *ret_deleted, struct err *e)
 {
 	struct buf content = {0}, seen = {0};
@@ -156,7 +161,9 @@ static int probe_writable(struct repository *r, struct target_name *ret_deleted,
 	return rc < 0 ? rc : removed;
 }
 
-/* A small file still fits where backups are refused. @deleted is NULL if not even that did. */
+/* Measures the target's space, and looks for a recycle bin. Returns -ENOSPC unless a pack fits: the small test file can
+ * fit on a target that is too full for backups. @deleted is the test file's name, or NULL if even that file did not
+ * fit. */
 static int probe_space(struct repository *r, const char *deleted, struct err *e)
 {
 	const struct target_driver *driver = r->target.driver;
@@ -174,7 +181,7 @@ static int probe_space(struct repository *r, const char *deleted, struct err *e)
 	if (found->recycle_bin[0])
 		return err_set(e, -ENOSPC, "%s is too full for backups; empty its recycle bin '%s', and turn that off",
 			       r->location.url, found->recycle_bin);
-	if (space.total_bytes == 0) /* the server's error stands */
+	if (space.total_bytes == 0) /* the size is unknown, so keep the error message of the failed write */
 		return -ENOSPC;
 	return err_set(e, -ENOSPC, "%s is too full for backups; free space there, or enlarge it", r->location.url);
 }

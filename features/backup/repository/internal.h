@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the files of kedge-backup share. Everything is [main] unless it says otherwise.
+ * Declarations that the files of kedge-backup share. Functions are [main], for the main thread only, unless they are
+ * tagged otherwise. The table `outcomes` in supervisor.c maps their error codes to an operation's outcome.
  *
- * The error code selects the outcome: see `outcomes` in supervisor.c. */
+ * The repository has restic's format. Disks are cut into chunks. A blob is a chunk or a tree (a directory listing),
+ * compressed, sealed (encrypted and authenticated), and named by its hash. A pack is a file of blobs, and index files
+ * record which pack holds which blob. A restore point, or "point", is a snapshot file that names a root tree. To forget
+ * a point is to prune it. The owner is the one process that may change the repository (B9); the supervisor is kedged,
+ * which starts this process. */
 #ifndef KEDGE_REPOSITORY_INTERNAL_H
 #define KEDGE_REPOSITORY_INTERNAL_H
 
@@ -9,28 +14,31 @@
 #include "features/backup/repository/supervisor.h"
 #include "features/backup/repository/target.h"
 
-#define DELETION_LISTS "kedge" /* a directory that restic's format lacks */
+#define DELETION_LISTS "kedge" /* the directory for deletion lists (B12), which Kedge adds to restic's format */
 
-/* The password is random, so stretching it would add nothing. */
+/* Cheap scrypt parameters: the password is random, so a costly key derivation would add no security. */
 #define SCRYPT_N 1024
 #define SCRYPT_R 8
 #define SCRYPT_P 1
 
-/* What the store keeps for the owner. A file in it is committed, but may not be on the target yet (B10). */
+/* The repository's state, which the cluster's store keeps for the owner. The files `key`, `config` and `snapshot` are
+ * committed here first, and may not be on the target yet (B10). */
 struct state {
-	char repository[REPOSITORY_ID_BYTES]; /* the id in `config`; empty: none was created */
-	uint64_t next;                        /* the number of the next point */
-	struct buf live;                      /* the numbers of the points that count, as ranges */
+	char repository[REPOSITORY_ID_BYTES]; /* the ID in the file `config`; empty: no repository yet */
+	uint64_t next;                        /* the number that the next restore point gets */
+	struct buf live;                      /* the numbers of the live (committed and not pruned) points, as ranges */
 	struct buf key, config, snapshot;
-	char deletions[REPOSITORY_ID_BYTES]; /* the deletion list that is committed and unfinished (B12) */
+	char deletions[REPOSITORY_ID_BYTES]; /* the ID of a committed deletion list that is unfinished (B12) */
 	bool is_destroyed;
-	uint64_t adopted; /* points up to this number were taken from a listing, which may have been incomplete */
+	/* Points up to this number were adopted from the target's listing, which may have been incomplete. */
+	uint64_t adopted;
 };
 
+/* This process's lock file in the repository (B11). */
 struct lock {
-	pthread_mutex_t mutex; /* the watching thread refreshes and releases it */
+	pthread_mutex_t mutex; /* needed because the watchdog thread refreshes and releases the lock */
 	bool is_held, is_exclusive, is_lost;
-	_Atomic bool outlasts; /* the process, until it is stale */
+	_Atomic bool outlasts; /* leave the lock file in place when the process exits, until it goes stale (R10) */
 	struct id id;
 	usec_t refresh_at;
 };
@@ -41,90 +49,138 @@ struct repository {
 	struct repository_result result;
 	bool is_owner;
 	bool is_unprotected; /* see struct repository_ready */
-	bool has_adopted;    /* the state was older than the points on the target */
+	bool has_adopted;    /* the target had newer points than the state, so the state took them over */
 	struct state state;
 	struct target target;
 	struct key key;
 	struct lock lock;
 	struct cache *cache;
 	struct codec codec;
-	struct buf points; /* struct point, by number; snapshots that restic made come first */
-	/* struct id: snapshot files of forgotten points, and files that cannot be read */
+	struct buf points; /* struct point, sorted by number; snapshots that restic created come first */
+	/* Arrays of struct id: leftover snapshot files of pruned points, and unreadable snapshot files and index
+	 * files. */
 	struct buf forgotten, damaged_snapshots, damaged_indexes;
-	struct buf packs; /* struct target_file */
+	struct buf packs; /* struct target_file: the packs on the target */
 	uint64_t stored_bytes;
-	struct buf lookups; /* struct target_file: the lookup files, while they stand in for the index */
-	unsigned retreats;  /* calls of lookup_retreat() */
-	struct repository_change changes[REPOSITORY_DISKS_MAX]; /* of a backup */
+	struct buf lookups; /* struct target_file: the lookup files, while they are used instead of the index */
+	unsigned retreats;  /* how often lookup_retreat() was called */
+	struct repository_change changes[REPOSITORY_DISKS_MAX]; /* BACKUP: the amount of new data on each disk */
 	size_t n_changes;
 };
 
-/* state.c */
+/* ---- state.c ---- */
+
+/* Decodes the state that the supervisor sent. An empty @encoded gives the initial state. -EINVAL: the state is invalid,
+ * or from a newer release. */
 int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Returns whether the point @number is live: committed, and not pruned. */
 bool state_is_live(const struct state *s, uint64_t number);
+/* Returns the number of live points. */
 uint64_t state_count(const struct state *s);
-void state_add(struct state *s, uint64_t number); /* in ascending order */
+/* Adds the point @number to the live points, and raises `next` above it. Add points in ascending order. */
+void state_add(struct state *s, uint64_t number);
+/* Removes the highest number from the live points, which must not be empty. */
 void state_drop_newest(struct state *s);
+/* Replaces the live points by Kedge's points in @points, an array of struct point sorted by number. */
 void state_set_live(struct state *s, const struct buf *points);
-/* The compare-and-set. @base is NULL unless the state has a new point. */
+/* Has the supervisor store r->state by a compare-and-set, and waits for the answer (B9). @base is the ID of a new point
+ * that becomes the base of the next backup, or NULL. -ESTALE: this node is no longer the owner. */
 int state_commit(struct repository *r, const struct id *base, struct err *e) KEDGE_MUST_CHECK;
 
-/* open.c: find the master key and open the cache. The first backup creates the repository. */
+/* ---- open.c ---- */
+
+/* Reads `config`, unlocks the master key, and opens the cache. The first backup also creates the repository. */
 int repository_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Lock, finish what an earlier owner committed, and load the points and, unless lookup_open(), the index. */
+/* Locks the repository, and loads its points and its index. The index is skipped if lookup_open() succeeds. An owner
+ * also finishes the deletions and the point that an earlier owner committed. */
 int repository_load(struct repository *r, bool is_exclusive, struct err *e) KEDGE_MUST_CHECK;
-/* [any] A file whose name is its hash. */
+/* [any] Downloads the file @id in @directory, and checks that its hash is @id. -EBADMSG: the hash differs, and @ret has
+ * the damaged content. */
 int repository_get(struct repository *r, const char *directory, const struct id *id, struct buf *ret,
 		   struct err *e) KEDGE_MUST_CHECK;
+/* Downloads a file like repository_get(), then decrypts it and parses its JSON. The caller releases *@ret, which is
+ * NULL on failure. */
 int repository_read(struct repository *r, const char *directory, const struct id *id, struct json_t **ret,
 		    struct err *e) KEDGE_MUST_CHECK;
+/* Uploads @content unchanged to @directory, with its hash as the file name. */
 int repository_put(struct repository *r, const char *directory, const struct buf *content,
 		   struct err *e) KEDGE_MUST_CHECK;
+/* Compresses, encrypts and uploads @json to @directory. Sets @ret to the file's ID, even on failure. */
 int repository_write(struct repository *r, const char *directory, const struct buf *json, struct id *ret,
 		     struct err *e) KEDGE_MUST_CHECK;
 
-/* lock.c: a reader's lock is best effort, and it ignores other locks. The callbacks are for supervisor_watch(). */
+/* ---- lock.c ---- */
+
+/* Writes this process's lock file (B11). An owner then checks the other locks, and returns -EBUSY on a conflict. A
+ * reader ignores other locks, and succeeds even if it cannot write its lock: a restore must work with read-only
+ * credentials, and despite the lock of a destroyed cluster. */
 int lock_acquire(struct repository *r, bool is_exclusive, struct err *e) KEDGE_MUST_CHECK;
+/* Checks that this process's lock has existed without a gap. -EAGAIN: the lock was removed. */
 int lock_confirm(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* [any] Replaces the lock file by a fresh file when that is due. A callback for supervisor_watch(). */
 void lock_refresh_cb(void *repository);
+/* [any] Deletes the lock file, unless `outlasts` is set. A callback for supervisor_watch(). */
 void lock_release_cb(void *repository);
 
-/* points.c */
+/* ---- points.c ---- */
+
+/* Decrypts and parses the snapshot file @sealed, and sets the point's IDs. -EBADMSG: the file is damaged. */
 int points_parse(const struct repository *r, const struct buf *sealed, struct point *ret) KEDGE_MUST_CHECK;
+/* Loads the snapshot files into r->points, without those of pruned points. If the target has newer points than the
+ * state, the state adopts the target's points. */
 int points_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* An empty @id means the newest. NULL, with -ENOENT in @e: there is none. */
+/* Returns the restore point @id, or the newest point if @id is empty. Returns NULL, with -ENOENT in @e, if there is no
+ * such point. */
 const struct point *points_find(const struct repository *r, const char *id, struct err *e);
-/* Write the committed snapshot file, and commit that the point counts. */
+/* Publishes a committed point (B10): uploads the snapshot file that is in the state, and commits the state without that
+ * file. A point that has lost data meanwhile is dropped instead. */
 int points_publish(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
-/* retention.c: sets @ret[i] if @points[i] is kept. */
+/* ---- retention.c ---- */
+
+/* Sets @ret[i] to whether the policy @keep retains @points[i]. The @n points are sorted by number. */
 void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
 
-/* index.c */
+/* ---- index.c ---- */
+
+/* Updates the cache from the target's index files, and lists the packs into r->packs. Only packs that exist with the
+ * right size are usable afterwards (B11). Ends the use of lookup files. */
 int index_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Returns the pack's row. A new one does not count yet. */
+/* Adds the pack @name and its @blobs to the cache unless the pack is known, and returns the pack's row. A new pack is
+ * not marked as usable yet. */
 int64_t index_add_pack(struct repository *r, const struct id *name, struct buf *blobs);
-/* Whether index_load() also reads the headers of packs that no index file names. */
+/* Returns whether index_load() also recovers the packs that no index file lists, by reading their headers. */
 bool index_needs_recovery(const struct repository *r);
-/* Write index files for the uploaded packs that none names. @point: the number of the backup that needs them, or 0. */
+/* Writes index files for the uploaded packs that no index file lists yet. @point is the number of the backup that needs
+ * these packs, or 0. */
 int index_write(struct repository *r, uint64_t point, struct err *e) KEDGE_MUST_CHECK;
 
-/* reader.c: the results replace the content of @ret. -EBADMSG: missing or damaged. */
+/* ---- reader.c: reads replace the content of @ret, and return -EBADMSG for missing or damaged data ---- */
+
+/* Reads the plaintext of the blob @id, and checks it against @id. */
 int read_blob(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Reads and parses the tree @id into an array of struct tree_node. */
 int read_tree(struct repository *r, const struct id *id, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
-/* [any] */
+/* [any] Downloads @length bytes at @offset of @pack, or the whole pack if @length is 0. -EREMCHG: the pack was
+ * deleted. */
 int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size_t length, struct buf *ret,
 	      struct err *e) KEDGE_MUST_CHECK;
+/* [any] Sets @e to "pack is damaged", and returns -EBADMSG. */
 int damaged_pack(const struct id *pack, struct err *e);
-int vanished_pack(const struct id *pack, struct err *e); /* -EREMCHG: load the index again */
-/* Also notes the pack in the cache, so that the next backup repairs it. */
+/* [any] Sets @e to "pack was deleted", and returns -EREMCHG, which tells callers to load the index again. */
+int vanished_pack(const struct id *pack, struct err *e);
+/* Records in the cache that the pack in row @pack is damaged, so that the next backup repairs it. Sets @e, and returns
+ * -EBADMSG. */
 int suspect_pack(struct repository *r, int64_t pack, struct err *e);
+/* Sets @e to "the repository lacks blob @id", and returns -EBADMSG. */
 int missing_blob(const struct id *id, struct err *e);
-/* @ret_files is a tree, and may be NULL. */
+/* Reads the list of disks of the point @p into @ret. Unless @ret_files is NULL, also reads the tree of the point's
+ * small files. */
 int read_point(struct repository *r, const struct point *p, struct manifest *ret, struct buf *ret_files,
 	       struct err *e) KEDGE_MUST_CHECK;
 
-/* Finds chunks in a disk's tree; fast in ascending order. Set the first two fields, and zero the rest. */
+/* Finds the chunks of a disk in its trees. It caches one tree per level, so ascending access is fast. To initialize a
+ * cursor, set `r` and `disk`, and zero the rest. */
 struct cursor {
 	struct repository *r;
 	const struct disk *disk;
@@ -132,66 +188,94 @@ struct cursor {
 	struct buf trees[DISK_LEVELS + 1];
 };
 
-/* The tree at @level that contains @chunk. Level 0 is the directory with the file, and DISK_LEVELS is the disk. */
+/* Sets @ret to the ID of the tree at @level that contains chunk number @chunk. Level 0 is the directory with the data
+ * file, and DISK_LEVELS is the disk's root. */
 int cursor_tree(struct cursor *c, int level, uint64_t chunk, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Sets @ret to the blob ID of chunk number @chunk. */
 int cursor_chunk(struct cursor *c, uint64_t chunk, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Frees the cursor's cached trees. */
 void cursor_free(struct cursor *c);
 
-/* [any] */
-const uint8_t *zeroes(void); /* as many as the largest chunk has */
-/* Ids of a disk's chunks if they are all zeroes. */
+/* [any] Returns a buffer of CHUNK_BYTES_MAX zero bytes. */
+const uint8_t *zeroes(void);
+/* The blob IDs of a disk's all-zero chunks. The last chunk may be shorter, and then has a different ID. */
 struct zero_ids {
 	struct id whole, last;
 	uint64_t chunks;
 };
+/* [any] Computes the IDs of the all-zero chunks of the disk @d. */
 struct zero_ids zero_ids(const struct disk *d);
+/* [any] Returns the ID that chunk number @chunk has if it is all zeroes. */
 const struct id *zero_id(const struct zero_ids *z, uint64_t chunk);
 
-/* marks.c: the blobs that trees need, by their rows in the cache. Zero-initialize. */
+/* ---- marks.c ---- */
+
+/* The result of a garbage collector's mark phase: bitmaps of the blobs in use and of the trees that lack a blob,
+ * indexed by cache row. Zero-initialize. */
 struct marks {
 	struct buf used, incomplete;
 };
 
-/* -EBADMSG: a blob below @tree is missing, or a tree is unreadable. */
+/* Marks @tree and all blobs below it as used. -EBADMSG: a blob is missing, or a tree is unreadable. */
 int marks_add(struct repository *r, struct marks *m, const struct id *tree, struct err *e) KEDGE_MUST_CHECK;
+/* Returns whether the blob @b is marked as used. */
 bool marks_has(const struct marks *m, const struct blob *b);
+/* Frees the bitmaps, which leaves @m empty and reusable. */
 void marks_free(struct marks *m);
-/* The same check alone. */
+/* Checks that all blobs below @tree exist, like marks_add(), but keeps no marks. The cache remembers the last tree that
+ * passed. */
 int marks_check(struct repository *r, const struct id *tree, struct err *e) KEDGE_MUST_CHECK;
 
-/* writer.c: gathers blobs into packs, and uploads them in the background. After an error, only close it. */
+/* ---- writer.c ---- */
+
+/* Collects blobs into packs, and uploads the packs in the background. After an error, call only writer_close(). */
 struct writer;
+/* Creates a writer. @point is the number of the backup being written, or 0 for repacking, to which the quota does not
+ * apply. */
 struct writer *writer_open(struct repository *r, uint64_t point);
-/* Stores the blob unless the repository has it. */
+/* Stores the @n bytes at @p as a blob, unless the repository already has that blob. Sets @ret to the blob's ID. */
 int writer_add(struct writer *w, bool is_tree, const void *p, size_t n, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Sorts and serializes @tree, and stores it like writer_add(). */
 int writer_add_tree(struct writer *w, struct buf *tree, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Stores the already encrypted blob @b, without checking for a duplicate. */
 int writer_add_sealed(struct writer *w, struct blob b, const uint8_t *sealed, struct err *e) KEDGE_MUST_CHECK;
-/* Uploads the rest, and frees @w. The caller writes the last index file. */
+/* Uploads the remaining packs, waits for all uploads, and frees @w. The caller must write the last index file. */
 int writer_close(struct writer *w, struct err *e) KEDGE_MUST_CHECK;
 
-/* deletion.c: B12. Each is an array of struct id. */
+/* ---- deletion.c (B12) ---- */
+
+/* The files to delete, as arrays of struct id. */
 struct deletions {
 	struct buf snapshots, indexes, packs;
 };
 
-/* Rewrite the index without the packs that no longer count, commit the state with the list, and delete. Index files
- * that are small or redundant are merged if @tidies. Frees the arrays. */
+/* Deletes the files in @d: rewrites the index without the dropped packs, commits the state with a deletion list, and
+ * then deletes the files. With @tidies, also merges small and redundant index files. Frees the arrays of @d. */
 int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e) KEDGE_MUST_CHECK;
+/* Finishes the deletion list that an earlier run committed, and loads the index again. */
 int deletions_resume(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Replace the packs that the cache knows to be damaged by their intact blobs, and delete damaged index files. */
+/* Copies the intact blobs out of the packs that the cache knows to be damaged, and deletes those packs and any damaged
+ * index files. */
 int deletions_repair(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Adds the pack @name to @d, and marks it as unusable in the cache. */
 void deletions_add_pack(struct repository *r, const struct id *name, struct deletions *d);
+/* Frees the arrays of @d. */
 void deletions_free(struct deletions *d);
-/* Copy the undamaged blobs of @packs (int64_t rows) that are in @marks (NULL: all), and add the packs to @d. */
+/* Copies blobs from @packs (cache rows, as int64_t) into new packs, and adds the old packs to @d. With @marks, it
+ * copies the used blobs, and fails if one of them is damaged. With NULL, it copies all intact blobs. */
 int deletions_repack(struct repository *r, const struct buf *packs, const struct marks *marks, struct deletions *d,
 		     struct err *e) KEDGE_MUST_CHECK;
-/* An SQL condition: the index file `f` holds uploads of an unfinished backup. Its parameters are the next point's
- * number and deletions_spare_since(). */
+/* An SQL condition: the index file `f` lists recent uploads of an unfinished backup, which a prune must keep. Its
+ * parameters are the next point's number and deletions_spare_since(). */
 #define IS_SPARED "(f.point >= ? AND f.written >= ?)"
+/* Returns the time, in seconds since 1970, from which the uploads of unfinished backups are kept. */
 int64_t deletions_spare_since(void);
+/* Makes this process treat the uploads of unfinished backups as garbage, however recent they are. */
 void deletions_spare_nothing(void);
 
-/* inputs.c: what the supervisor sends up to `start`. */
+/* ---- inputs.c ---- */
+
+/* The disks, files and descriptors that the supervisor sends, up to and including the message `start`. */
 struct inputs {
 	struct repository_disk disks[REPOSITORY_DISKS_MAX];
 	struct repository_file files[REPOSITORY_FILES_MAX];
@@ -200,32 +284,51 @@ struct inputs {
 	struct repository_point start;
 };
 
-/* Sends `ready` first. */
+/* Sends @ready to the supervisor, and receives the inputs. -EINVAL: they are invalid, repeated or too many. */
 int inputs_receive(struct repository_ready ready, struct inputs *ret, struct err *e) KEDGE_MUST_CHECK;
 
-/* inspect.c: describe a disk to the supervisor. */
+/* ---- inspect.c ---- */
+
+/* Sends the name, sizes and shadow of the disk @d to the supervisor. */
 void inspect_send_disk(const struct disk *d);
 
-/* The operations. */
+/* ---- the operations; enum repository_operation has the details ---- */
+
+/* Runs BACKUP: stores the supervisor's disks and files as a new restore point. */
 int backup_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs BROWSE: sends the names of the directories directly below the target's path. */
 int browse_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs a dry run of COLLECT: sends the points that would be pruned, and changes nothing. */
 int foresee_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs COLLECT: prunes restore points, and frees their space. */
 int collect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs DESTROY: deletes all files of the repository. */
 int destroy_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs EXPORT: serves the disks of a restore point over NBD. Returns only on failure. */
 int export_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs FETCH_ABSENT: fills all blocks that the volumes of an instant restore still lack. */
 int fetch_absent_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs FETCH_MAP: writes the map of absent blocks into each volume of an instant restore. */
 int fetch_map_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs FETCH_WANTED: fills the blocks that clients wait for, until the instant restore is complete. */
 int fetch_wanted_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs LIST: sends each of Kedge's restore points, oldest first. */
 int list_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs FIND: returns -ENOENT unless the target's path has a repository's key file. */
 int find_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs PROBE: tests that the target works, and measures its space. */
 int probe_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs PROTECT: extends the S3 Object Lock of the repository's files. */
 int protect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs RESTORE: writes the disks of a restore point to their destinations. */
 int restore_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs SHOW: sends a restore point with its disks and files. */
 int show_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs VERIFY or REPAIR: checks all restore points and a sample of the packs. -EBADMSG: damage was found. */
 int verify_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Open the repository, and fail unless every point has its blobs. It reads no data. */
+/* Opens and loads the repository, and fails unless every restore point has all its blobs. Reads no disk data. */
 int repository_check_points(struct repository *r, struct err *e);
-/* Of a loaded repository: the number of points that lack files. */
+/* Returns the number of restore points that are missing or incomplete, or an error. The repository must be loaded. */
 int repository_count_incomplete(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Parses the XML of S3's ListObjectsV2 and ListObjectVersions, and Azure's List Blobs. Nothing unexpected counts as an
- * empty listing (B13). */
+ * Parses the XML of S3's ListObjectsV2 and ListObjectVersions, and of Azure's List Blobs. An unexpected response is an
+ * error, and is never taken for an empty listing (B13). */
 #include "features/backup/repository/target.h"
 #include "base/date.h"
 
@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The names of the XML elements in S3's or Azure's listings. */
 struct dialect {
 	const char *root, *file, *file_name, *directory, *directory_name, *next;
 };
@@ -46,6 +47,7 @@ static const xmlNode *child(const xmlNode *parent, const char *name)
 	return NULL;
 }
 
+/* Returns the text of the child element @name, or "". */
 static const char *text(const xmlNode *parent, const char *name)
 {
 	const xmlNode *node = child(parent, name);
@@ -54,6 +56,7 @@ static const char *text(const xmlNode *parent, const char *name)
 									       : "";
 }
 
+/* Returns whether @root is a page of a listing that says consistently whether another page follows. */
 static bool is_complete(const xmlNode *root, const struct dialect *d)
 {
 	if (!is_named(root, d->root))
@@ -63,6 +66,7 @@ static bool is_complete(const xmlNode *root, const struct dialect *d)
 	return strcmp(text(root, "IsTruncated"), text(root, d->next)[0] ? "true" : "false") == 0;
 }
 
+/* Calls @found for the file or directory @node, with @prefix removed from its name. */
 static void report(const xmlNode *node, const struct dialect *d, const char *prefix, target_found found, void *ctx)
 {
 	bool is_file = is_named(node, d->file);
@@ -101,13 +105,14 @@ int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool
 	return 0;
 }
 
+/* Appends the version, delete marker or directory @node to @ret. Returns false if @node is invalid. */
 static bool add_version(const xmlNode *node, const char *prefix, bool is_directory, struct buf *ret)
 {
 	struct target_version v = {.bytes = strtoull(text(node, "Size"), NULL, 10), .position = ret->len};
 	const char *name = text(node, is_directory ? "Prefix" : "Key");
 
 	if (strncmp(name, prefix, strlen(prefix)) != 0 || strlen(name) - strlen(prefix) >= sizeof v.name.text)
-		return true; /* Kedge has not written it */
+		return true; /* skip the object: Kedge writes no such names */
 	text_fit(v.name.text, sizeof v.name.text, name + strlen(prefix));
 	if (is_directory)
 		v.name.text[strcspn(v.name.text, "/")] = '\0';

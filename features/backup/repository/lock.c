@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * restic's lock files (B11). They keep restic and the collector away from a run; owners are fenced by the store. */
+ * Writes and checks restic's lock files (B11). A lock keeps restic and prunes from disturbing a running operation.
+ * Locks do not protect against a former owner; the commits to the store do that (B9). */
 #include "features/backup/repository/internal.h"
 
 #include "base/codec.h"
@@ -11,9 +12,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define REFRESH          (300 * USEC_PER_SEC)
-#define STALE            (1800 * USEC_PER_SEC)
-#define READERS_WAIT_SEC 20 /* no backup can run meanwhile */
+#define REFRESH_INTERVAL (300 * USEC_PER_SEC)
+#define STALE_AFTER      (1800 * USEC_PER_SEC)
+#define READERS_WAIT_SEC 20 /* how long a prune waits for readers; short, since no backup can run meanwhile */
 #define READERS_POLL     (500 * USEC_PER_MS)
 
 struct host {
@@ -29,8 +30,9 @@ static struct host this_host(void)
 	return host;
 }
 
-/* Kedge and restic look for the process of a lock that has their own host's name. The hosts of two clusters often have
- * the same names, so a reader from another cluster uses one that no host has. */
+/* Returns the host name to write into the lock. Kedge and restic consider a lock abandoned if it has their own host
+ * name and its process is gone. Hosts of different clusters often have the same name, so a reader from another cluster
+ * appends that cluster to the name. */
 static struct host holder_name(const struct repository *r)
 {
 	struct host host = this_host(), qualified;
@@ -59,20 +61,22 @@ static int write_lock(struct repository *r, struct id *ret, struct err *e)
 				 r->is_owner, "generation", (json_int_t)r->request.generation),
 		       &json);
 	rc = repository_write(r, "locks", &json, ret, e);
-	r->lock.refresh_at = clock_boottime() + REFRESH;
+	r->lock.refresh_at = clock_boottime() + REFRESH_INTERVAL;
 	buf_free(&json);
 	return rc;
 }
 
+/* Returns whether @lock has not been refreshed for 30 minutes, or has no valid time. */
 static bool is_stale(const json_t *lock)
 {
 	usec_t written;
 
 	return !document_time(json_string_value(json_object_get(lock, "time")), &written) ||
-	       written + STALE < clock_wall();
+	       written + STALE_AFTER < clock_wall();
 }
 
-/* Of a lock that Kedge wrote. Operations of one generation never overlap. */
+/* Returns whether @lock, which Kedge wrote, may be removed: it is stale, its reader has exited on this host, or it is
+ * an owner's lock of this or an earlier generation. Operations of one generation never overlap. */
 static bool is_abandoned(const struct repository *r, const json_t *lock)
 {
 	const json_t *own = json_object_get(lock, "kedge");
@@ -86,7 +90,7 @@ static bool is_abandoned(const struct repository *r, const json_t *lock)
 	return host && strcmp(host, this_host().name) == 0 && pid > 0 && kill((pid_t)pid, 0) < 0 && errno == ESRCH;
 }
 
-/* A process keeps this number when it refreshes its lock. */
+/* Returns a number that identifies the process holding @lock. It stays the same when the lock is refreshed. */
 static uint64_t holder_of(const json_t *lock)
 {
 	const char *host = json_string_value(json_object_get(lock, "hostname"));
@@ -95,8 +99,9 @@ static uint64_t holder_of(const json_t *lock)
 	       (uint64_t)json_integer_value(json_object_get(lock, "pid"));
 }
 
-/* A conflict with one of Kedge's readers sets @e, and adds to @readers instead of failing. */
-static int judge(struct repository *r, const struct id *id, struct buf *readers, struct err *e)
+/* Checks another process's lock @id, and removes it if it is abandoned. Returns -EBUSY if it conflicts with this
+ * process's lock. A conflict with a Kedge reader only sets @e, adds the reader to @readers, and returns 0. */
+static int check_lock(struct repository *r, const struct id *id, struct buf *readers, struct err *e)
 {
 	const char *host, *when;
 	json_t *lock;
@@ -120,7 +125,8 @@ static int judge(struct repository *r, const struct id *id, struct buf *readers,
 	return rc;
 }
 
-static int judge_others(struct repository *r, struct buf *ret_readers, struct err *e)
+/* Checks all locks of other processes, and replaces @ret_readers by the readers that conflict. */
+static int check_other_locks(struct repository *r, struct buf *ret_readers, struct err *e)
 {
 	struct buf locks = {0};
 	int rc = target_list(&r->target, "locks", &locks, e);
@@ -128,7 +134,7 @@ static int judge_others(struct repository *r, struct buf *ret_readers, struct er
 	ret_readers->len = 0;
 	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &locks); i++)
 		if (!id_equal(&ITEMS(struct target_file, &locks)[i].id, &r->lock.id))
-			rc = judge(r, &ITEMS(struct target_file, &locks)[i].id, ret_readers, e);
+			rc = check_lock(r, &ITEMS(struct target_file, &locks)[i].id, ret_readers, e);
 	buf_free(&locks);
 	return rc;
 }
@@ -142,14 +148,15 @@ static bool have_one_in_common(const struct buf *a, const struct buf *b)
 	return false;
 }
 
-/* Readers never wait, so short ones may overlap for ever. Only one that outlasts the second half of the wait prevails;
- * later ones are treated like those that begin during the collection, and start again if they lose a pack. */
+/* Checks the other locks, and waits for conflicting readers to finish. Readers never wait, so short readers could
+ * overlap forever. Therefore only a reader that stays for the whole second half of the wait causes -EBUSY. Later
+ * readers are treated like readers that start during the prune: they retry if a pack disappears. */
 static int await_readers(struct repository *r, struct err *e)
 {
 	usec_t wait = (r->request.patience_sec ? r->request.patience_sec : READERS_WAIT_SEC) * USEC_PER_SEC;
 	usec_t began = clock_boottime();
 	struct buf readers = {0}, earlier = {0};
-	int rc = judge_others(r, &readers, e);
+	int rc = check_other_locks(r, &readers, e);
 
 	while (rc == 0 && readers.len > 0) {
 		if (earlier.len == 0 || clock_boottime() < began + wait / 2) {
@@ -160,14 +167,13 @@ static int await_readers(struct repository *r, struct err *e)
 			break;
 		}
 		supervisor_sleep(READERS_POLL);
-		rc = judge_others(r, &readers, e);
+		rc = check_other_locks(r, &readers, e);
 	}
 	buf_free(&readers);
 	buf_free(&earlier);
 	return rc;
 }
 
-/* A restore must work with read-only credentials, and with the lock of a cluster that was destroyed. */
 int lock_acquire(struct repository *r, bool is_exclusive, struct err *e)
 {
 	int rc;
@@ -180,11 +186,12 @@ int lock_acquire(struct repository *r, bool is_exclusive, struct err *e)
 	if (!r->is_owner)
 		return 0;
 	if (rc == -ENOSPC && r->location.target == REPOSITORY_COPIES && r->request.operation == REPOSITORY_COLLECT)
-		rc = 0; /* B14: it then only deletes */
+		rc = 0; /* a prune of a full built-in repository runs without a lock, and only deletes (B14) */
 	return rc < 0 ? rc : await_readers(r, e);
 }
 
-static int look_for_lock(struct repository *r, struct err *e)
+/* Checks that this process's lock file still exists, and was never found missing. The caller holds the mutex. */
+static int check_own_lock(struct repository *r, struct err *e)
 {
 	struct buf content = {0};
 	int rc = target_get(&r->target, target_name("locks", &r->lock.id).text, 0, 0, &content, e);
@@ -201,7 +208,7 @@ int lock_confirm(struct repository *r, struct err *e)
 	int rc;
 
 	(void)pthread_mutex_lock(&r->lock.mutex);
-	rc = look_for_lock(r, e);
+	rc = check_own_lock(r, e);
 	(void)pthread_mutex_unlock(&r->lock.mutex);
 	return rc;
 }
@@ -214,8 +221,9 @@ void lock_refresh_cb(void *repository)
 	if (pthread_mutex_trylock(&r->lock.mutex) != 0)
 		return;
 	if (r->lock.is_held && clock_boottime() >= r->lock.refresh_at && write_lock(r, &fresh, NULL) == 0) {
-		/* Only an old lock that outlasted the writing of the new one proves that there was no gap. */
-		r->lock.is_lost |= look_for_lock(r, NULL) < 0;
+		/* The repository stayed locked without a gap only if the old lock still exists now that the new lock is
+		 * written. */
+		r->lock.is_lost |= check_own_lock(r, NULL) < 0;
 		remove_lock(r, &r->lock.id);
 		r->lock.id = fresh;
 	}

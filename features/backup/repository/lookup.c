@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds blobs through lookup files. Each round follows the wanted blobs as far as the pages that were read allow, and
- * then reads what they need next, all at the same time. A header brings all blobs of its pack, and so most neighbours.
- */
+ * Finds blobs through lookup files (B24).
+ *
+ * Finding a blob takes three reads: its bucket page, the page that names its pack, and that pack's header. The search
+ * works in rounds. Each round follows every wanted blob through the pages that are already cached, and then downloads
+ * the missing pages and headers in parallel. A header adds all blobs of its pack to the cache, which usually includes
+ * the neighbouring chunks. */
 #include "features/backup/repository/lookup.h"
 
 #include <errno.h>
 
-/* A page of a lookup file, or the header of a pack. */
+/* One download: a page of a lookup file, or the header of a pack. */
 struct range {
 	struct task task;
 	struct repository *r;
@@ -17,6 +20,7 @@ struct range {
 	struct buf plain;
 };
 
+/* The downloads that run in parallel, and scratch buffers for cached pages. */
 struct round {
 	struct repository *r;
 	struct range ranges[TARGET_REQUESTS_MAX];
@@ -43,15 +47,17 @@ bool lookup_open(struct repository *r)
 	if (!r->request.wants_lookup ||
 	    (operation != REPOSITORY_SHOW && operation != REPOSITORY_FETCH_MAP && operation != REPOSITORY_FETCH_WANTED))
 		return false;
-	/* What was requested. `plain` is empty for a header, and for a page that could not be read. */
+	/* The table `ranges` records each download. `plain` is the decrypted page; it is empty for a pack header, and
+	 * after a failed read. */
 	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE ranges (name BLOB, start INT, plain BLOB, UNIQUE (name, start))",
 			"");
 	cache_drop_tree_packs(r->cache);
 	return list_files(r);
 }
 
-/* False: it has not been read, and is now part of the round unless that is full. */
-static bool recall(struct round *round, struct range wanted, struct buf *ret)
+/* Returns true, with the content in @ret, if the range @wanted was already downloaded. Otherwise queues the range in
+ * @round, if there is space, and returns false. */
+static bool get_or_queue(struct round *round, struct range wanted, struct buf *ret)
 {
 	struct cache *cache = round->r->cache;
 	struct sqlite3_stmt *s = cache_query(cache, "SELECT plain FROM ranges WHERE name = ? AND start = ?", "hi",
@@ -71,14 +77,18 @@ static bool recall(struct round *round, struct range wanted, struct buf *ret)
 	return false;
 }
 
+/* Copies page number @page of @file to @ret, and returns true, if that page is cached. Otherwise queues its
+ * download. */
 static bool get_page(struct round *round, const struct target_file *file, uint64_t page, struct buf *ret)
 {
 	const struct range range = {
 		.name = file->id, .offset = page * LOOKUP_SEALED_BYTES, .length = LOOKUP_SEALED_BYTES};
 
-	return range.offset + range.length <= file->bytes && recall(round, range, ret) && ret->len == LOOKUP_PAGE_BYTES;
+	return range.offset + range.length <= file->bytes && get_or_queue(round, range, ret) &&
+	       ret->len == LOOKUP_PAGE_BYTES;
 }
 
+/* Queues the next missing download on the way to the header of the pack at @position in @file. */
 static void follow_pack(struct round *round, const struct target_file *file, uint32_t position)
 {
 	struct lookup_pack pack;
@@ -87,14 +97,15 @@ static void follow_pack(struct round *round, const struct target_file *file, uin
 		return;
 	pack = ITEMS(struct lookup_pack, &round->packs)[position % LOOKUP_PAGE_PACKS];
 	if (le32toh(pack.header_length) >= SEAL_BYTES && le32toh(pack.header_length) <= PLAIN_BYTES_MAX)
-		(void)recall(round,
-			     (struct range){.is_header = true,
-					    .name = pack.name,
-					    .offset = le32toh(pack.header_offset),
-					    .length = le32toh(pack.header_length)},
-			     &round->packs);
+		(void)get_or_queue(round,
+				   (struct range){.is_header = true,
+						  .name = pack.name,
+						  .offset = le32toh(pack.header_offset),
+						  .length = le32toh(pack.header_length)},
+				   &round->packs);
 }
 
+/* Queues the next missing downloads on the way to the packs that may hold a blob whose ID begins with @prefix. */
 static void follow_blob(struct round *round, const struct target_file *file, uint32_t prefix)
 {
 	if (!get_page(round, file, lookup_bucket(prefix, lookup_prefix(&file->id)), &round->bucket))
@@ -120,6 +131,7 @@ static int read_range(struct task *t)
 	return rc;
 }
 
+/* Records a finished download in the table `ranges`. A pack header also adds its blobs to the cache. */
 static void keep_range(struct repository *r, struct range *range, bool is_read)
 {
 	struct buf blobs = {0};
@@ -135,8 +147,9 @@ static void keep_range(struct repository *r, struct range *range, bool is_read)
 	buf_free(&range->plain);
 }
 
-/* After an outage, a guest must not wait for the index too. Before the guest starts, no lookup file may be in the way.
- */
+/* Runs the queued downloads in parallel. A failed download is treated as a miss, so that a bad lookup file cannot keep
+ * a VM from starting. Only FETCH_WANTED returns -EAGAIN for an outage: a miss would make the running guest wait for the
+ * whole index too. */
 static int read_round(struct round *round, struct err *e)
 {
 	int rc = 0;
@@ -189,7 +202,8 @@ bool lookup_may_explain(const struct repository *r, int rc)
 	return lookup_is_open(r) && rc < 0 && rc != -EAGAIN;
 }
 
-/* The cache may be days old, and a backup may have replaced the files. The next index_load() counts the packs again. */
+/* The cache may be days old, and a backup may have replaced the lookup files. So this lists the files again, and marks
+ * all cached packs as unusable, until their headers or the index are read again. */
 int lookup_retreat(struct repository *r, struct err *e)
 {
 	CHECK(lookup_is_open(r));

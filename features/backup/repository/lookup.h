@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Lookup files, with which a reader finds a blob in three requests instead of loading the index (B24).
  *
- * They only suggest packs. A pack's own header says what it holds, and whatever goes wrong ends in index_load().
- * A file is a series of pages that are sealed one by one, and padded with zeroes:
+ * A lookup file is a hash table that only suggests a pack. The pack's own header is authoritative, and after errors the
+ * reader falls back to index_load(). The file consists of pages, each padded with zeroes and encrypted separately:
  *
- *   buckets   struct lookup_entry of the blobs whose prefix leads there; what does not fit is left out
- *   packs     struct lookup_pack
+ *   buckets   one page each, with a struct lookup_entry per blob; entries that do not fit are left out
+ *   packs     a struct lookup_pack per pack
  *
- * Its name is its hash, with the number of buckets in place of the first four bytes. Numbers are little-endian.
- * Everything is [main]. */
+ * The file's name is its hash, with the number of buckets in place of the first four bytes. Numbers are little-endian.
+ * All functions are [main]. */
 #ifndef KEDGE_REPOSITORY_LOOKUP_H
 #define KEDGE_REPOSITORY_LOOKUP_H
 
@@ -23,8 +23,9 @@
 #define LOOKUP_PAGE_ENTRIES (LOOKUP_PAGE_BYTES / sizeof(struct lookup_entry))
 #define LOOKUP_PAGE_PACKS   (LOOKUP_PAGE_BYTES / sizeof(struct lookup_pack))
 
+/* One blob in a bucket page. */
 struct lookup_entry {
-	uint32_t prefix, pack; /* the pack's position in the file, plus 1 */
+	uint32_t prefix, pack; /* the first four bytes of the blob's ID; the position of its pack in the file, plus 1 */
 };
 
 struct lookup_pack {
@@ -32,7 +33,7 @@ struct lookup_pack {
 	uint32_t header_offset, header_length;
 };
 
-/* Of a file's name, this is the number of its buckets. */
+/* Returns the first four bytes of @id as a number. In the name of a lookup file, this is the number of buckets. */
 static inline uint32_t lookup_prefix(const struct id *id)
 {
 	uint32_t prefix;
@@ -41,6 +42,7 @@ static inline uint32_t lookup_prefix(const struct id *id)
 	return le32toh(prefix);
 }
 
+/* Returns which of @buckets buckets holds the blobs whose IDs begin with @prefix. */
 static inline uint32_t lookup_bucket(uint32_t prefix, uint32_t buckets)
 {
 	return (uint32_t)((uint64_t)prefix * buckets >> 32);
@@ -48,23 +50,27 @@ static inline uint32_t lookup_bucket(uint32_t prefix, uint32_t buckets)
 
 /* ---- lookup.c ---- */
 
-/* Whether the operation can begin without the index. */
+/* Starts using lookup files, if the request and its operation allow that and the repository has any. Returns true if
+ * so; the caller then need not load the index. */
 bool lookup_open(struct repository *r);
-/* Until the index is loaded. Meanwhile, a blob that the cache lacks may still exist. */
+/* Returns whether lookup files are in use, which ends when the index is loaded. While they are, a blob that is not in
+ * the cache may still exist. */
 bool lookup_is_open(const struct repository *r);
-/* Add the packs with these blobs to the cache, as far as they can be found. It does nothing unless lookup_is_open(). */
+/* Searches the lookup files for the @n blobs @ids, and adds the packs that it finds to the cache. Does nothing unless
+ * lookup_is_open(). */
 int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t n, struct err *e) KEDGE_MUST_CHECK;
-/* Whether the error @rc may only be due to the missing index. Then call lookup_retreat(), and try again. */
+/* Returns whether the error @rc may only be a result of using lookup files instead of the index. If so, call
+ * lookup_retreat(), and try again. */
 bool lookup_may_explain(const struct repository *r, int rc);
-/* The first time, start again without what was cached. The second time, load the index. Rows of blobs become invalid.
- */
+/* Falls back after a failed lookup. The first call lists the lookup files again, and stops trusting the cached packs.
+ * The second call loads the index. Blob rows that the caller holds become invalid. */
 int lookup_retreat(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- lookup_files.c: both need the index, and leave a failure to the next run ---- */
+/* ---- lookup_files.c: these need the loaded index, and ignore failures, which the next run makes up for ---- */
 
-/* Write files for the packs that none has, and delete those that they replace. */
+/* Writes lookup files for the packs that no lookup file covers, and deletes the files that the new files replace. */
 void lookup_update(struct repository *r);
-/* Delete the files that are damaged. */
+/* Reads all lookup files, and deletes the damaged files. */
 void lookup_verify(struct repository *r);
 
 #endif

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Writes and deletes lookup files. A new file has the packs that no other has, and absorbs the files of about its own
- * size. So there are only a few, and what a backup writes follows its change. */
+ * Writes and deletes lookup files (B24).
+ *
+ * A new file covers the packs that no other file covers, and absorbs existing files of up to four times its size. So
+ * there are only a few files, and the amount that a backup writes is proportional to its new data. */
 #include "features/backup/repository/lookup.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-#define FILE_BLOBS   (2U << 20) /* a file ends with the pack that exceeds this; it then has 22 MiB */
-#define BUCKET_BLOBS 384        /* on average; fewer than one in a billion buckets overflows */
-#define GROWTH       4
+#define FILE_BLOBS   (2U << 20) /* a file ends with the pack that reaches this many blobs, at about 22 MiB */
+#define BUCKET_BLOBS 384        /* the average per bucket; fewer than one in a billion buckets overflows */
+#define GROWTH       4          /* a new file absorbs files of up to this many times its size */
 #define NAME_HASH_AT sizeof(uint32_t)
 
 #define UNCOVERED "SELECT id FROM packs WHERE counts AND name NOT NULL AND id NOT IN (SELECT pack FROM covered)"
@@ -18,7 +20,8 @@ static uint64_t buckets_for(uint64_t blobs)
 	return (blobs + BUCKET_BLOBS - 1) / BUCKET_BLOBS;
 }
 
-/* Adds the packs of the page that still count to the table `covered`. Returns them minus those that do not. */
+/* Adds the packs on @page to the table `covered`, if they are usable and not covered yet. Returns the number of added
+ * packs minus the number of other packs. */
 static int64_t cover_page(struct repository *r, const struct id *file, const struct buf *page)
 {
 	int64_t balance = 0;
@@ -33,7 +36,8 @@ static int64_t cover_page(struct repository *r, const struct id *file, const str
 	return balance;
 }
 
-/* -EBADMSG: the file is damaged, or most of its packs are gone or in another. */
+/* Reads the pack list of the lookup file @file into the table `covered`. -EBADMSG: the file should be replaced, because
+ * it is damaged, or most of its packs are gone or covered by another file. */
 static int cover_file(struct repository *r, const struct target_file *file, struct err *e)
 {
 	const uint64_t start = (uint64_t)lookup_prefix(&file->id) * LOOKUP_SEALED_BYTES;
@@ -56,6 +60,7 @@ static int cover_file(struct repository *r, const struct target_file *file, stru
 	return rc == 0 && balance < 0 ? -EBADMSG : rc;
 }
 
+/* Schedules the lookup file @file for deletion, and marks its packs as not covered. */
 static void retire(struct repository *r, const struct id *file, struct buf *retired)
 {
 	(void)CACHE_RUN(r->cache, "DELETE FROM covered WHERE file = ?", "h", file);
@@ -69,7 +74,8 @@ static int compare_sizes(const void *a, const void *b)
 	return (x < y) - (x > y);
 }
 
-/* Fills the table `covered` from the files that stay. @files is sorted, with the largest first. */
+/* Decides which lookup files stay, and fills the table `covered` with their packs. Appends the files to replace to
+ * @ret_retired. @files must be sorted, largest first. */
 static int choose_files(struct repository *r, struct buf *files, struct buf *ret_retired, struct err *e)
 {
 	struct target_file *all = ITEMS(struct target_file, files);
@@ -96,7 +102,7 @@ static int choose_files(struct repository *r, struct buf *files, struct buf *ret
 	return 0;
 }
 
-/* What becomes one file. */
+/* The content of a new lookup file: arrays of struct lookup_entry and struct lookup_pack. */
 struct draft {
 	struct buf entries, packs;
 };
@@ -120,6 +126,7 @@ static void add_pack(struct repository *r, int64_t row, struct buf *blobs, struc
 	buf_append(&d->packs, &pack, sizeof pack);
 }
 
+/* Distributes @entries over @buckets pages, and appends the encrypted pages to @ret. */
 static void seal_buckets(const struct key *key, const struct buf *entries, uint32_t buckets, struct buf *ret)
 {
 	struct lookup_entry *pages = xcalloc(buckets, LOOKUP_PAGE_BYTES);
@@ -150,6 +157,7 @@ static void seal_packs(const struct key *key, const struct buf *packs, struct bu
 	}
 }
 
+/* Encrypts and uploads @d as one lookup file, and empties @d. */
 static int write_draft(struct repository *r, struct draft *d, struct err *e)
 {
 	const uint32_t buckets = (uint32_t)buckets_for(COUNT(struct lookup_entry, &d->entries));
@@ -210,7 +218,7 @@ void lookup_update(struct repository *r)
 	buf_free(&retired);
 }
 
-/* Deleting one loses nothing, so it needs no ownership. */
+/* Readers may run this too: deleting a lookup file loses no data, so it needs no ownership. */
 void lookup_verify(struct repository *r)
 {
 	struct buf files = {0}, content = {0};

@@ -19,6 +19,7 @@
 #define PATIENCE_SEC 60
 #define CACHE_TRIES  3
 
+/* For each operation: its function, whether it runs as the owner, and whether repository_open() is called first. */
 static const struct operation {
 	enum repository_operation id;
 	int (*run)(struct repository *r, struct err *e);
@@ -49,8 +50,8 @@ static const struct operation {
 	{REPOSITORY_FIND, find_run, false, false},
 };
 
-/* The lock lasts until the process exits, and keeps kedged from removing the directory.
- * -ENOENT: kedged has just removed it. */
+/* Changes into the directory @path, and gives it to TARGET_USER. With @locks, takes a shared lock until the process
+ * exits, which keeps kedged from removing the directory. -ENOENT: kedged has just removed the directory. */
 static int enter_directory(const char *path, bool locks)
 {
 	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), rc;
@@ -68,6 +69,7 @@ static int enter_directory(const char *path, bool locks)
 	return rc;
 }
 
+/* Creates the cache directory if needed, and changes into it. Retries if kedged removes the directory meanwhile. */
 static int enter_cache(const char *path, bool locks, struct err *e)
 {
 	int rc = -ENOENT;
@@ -82,6 +84,8 @@ static int enter_cache(const char *path, bool locks, struct err *e)
 	return rc < 0 ? err_set(e, -EIO, "cannot use the cache directory %s: %s", path, strerror(-rc)) : 0;
 }
 
+/* Opens the request's target. Only a first backup, a probe and ANNOUNCE may create its path. A probe uses the
+ * subdirectory ".probe". */
 static int open_target(struct repository *r, struct err *e)
 {
 	struct repository_location *l = &r->location;
@@ -107,7 +111,8 @@ static int perform(const struct operation *op, struct repository *r, struct err 
 	return op->run(r, e);
 }
 
-static bool has_deadline(const struct operation *op)
+/* Returns whether @op is time-critical, and so runs at normal CPU priority. */
+static bool is_time_critical(const struct operation *op)
 {
 	return op->run == deltas_run || op->run == heartbeats_run || op->run == fetch_map_run ||
 	       op->run == fetch_wanted_run;
@@ -115,7 +120,7 @@ static bool has_deadline(const struct operation *op)
 
 static int run(struct repository *r, struct err *e)
 {
-	/* Most NFS servers accept only clients with a privileged port. */
+	/* NFS keeps the right to bind low ports, because most servers accept only clients with a privileged port. */
 	const struct confinement confinement = {.program = REPOSITORY_PROGRAM,
 						.id = TARGET_USER,
 						.keeps_directory = true,
@@ -126,7 +131,7 @@ static int run(struct repository *r, struct err *e)
 	while (op->id != r->request.operation)
 		if (++op == operations + ARRAY_LEN(operations))
 			return err_set(e, -EINVAL, "unknown operation %u: upgrade this node", r->request.operation);
-	confine_resources(CONFINE_OOM_JOB, has_deadline(op) ? 0 : NICENESS, 0);
+	confine_resources(CONFINE_OOM_JOB, is_time_critical(op) ? 0 : NICENESS, 0);
 	r->is_owner = op->is_owner;
 	r->result.is_untouched = op->id == REPOSITORY_RESTORE;
 	rc = state_decode(&r->request.state, &r->state, e);
@@ -134,7 +139,7 @@ static int run(struct repository *r, struct err *e)
 		rc = enter_cache(r->request.cache, op->id != REPOSITORY_DESTROY, e);
 	if (rc == 0)
 		rc = open_target(r, e);
-	/* Only root can read the directories above repositories. */
+	/* Browsing a directory target keeps its privileges: only root can read the directories above repositories. */
 	if (rc == 0 && (op->id != REPOSITORY_BROWSE || r->location.target != REPOSITORY_DIRECTORY))
 		rc = confine(&confinement, e);
 	if (rc < 0)
@@ -167,7 +172,7 @@ int main(void)
 		return 2;
 	}
 	(void)signal(SIGPIPE, SIG_IGN);
-	(void)signal(SIGHUP, SIG_IGN); /* `restic unlock` sends it to find out whether a lock's process exists */
+	(void)signal(SIGHUP, SIG_IGN); /* `restic unlock` sends SIGHUP to test whether a lock's process exists */
 	(void)umask(022);
 	if (receive(&repository_request_type, &request, &r.request) &&
 	    receive(&repository_location_type, &location, &r.location))

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds the blobs that points need, and with that, whether a point is complete. Each tree is read once. */
+ * The mark phase of garbage collection: finds the blobs that restore points use, which also shows whether a point is
+ * complete. A tree that several points share is read only once. */
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
@@ -18,6 +19,7 @@ static void set_bit(struct buf *bits, int64_t row)
 	bits->data[row / 8] |= (uint8_t)(1u << row % 8);
 }
 
+/* Marks the blobs of one file as used. -EBADMSG: a blob is missing. */
 static int mark_file(struct repository *r, struct marks *m, const struct buf *content, struct err *e)
 {
 	const struct id *ids = ITEMS(struct id, content);
@@ -33,6 +35,7 @@ static int mark_file(struct repository *r, struct marks *m, const struct buf *co
 	return 0;
 }
 
+/* Marks all blobs below the tree @id, and then marks the tree itself as used, or as incomplete after an error. */
 static int mark_tree(struct repository *r, struct marks *m, const struct id *id, int depth, struct err *e)
 {
 	struct buf tree = {0};
@@ -57,6 +60,7 @@ static int mark_tree(struct repository *r, struct marks *m, const struct id *id,
 
 int marks_add(struct repository *r, struct marks *m, const struct id *tree, struct err *e)
 {
+	CHECK(r->lookups.len == 0); /* B24: only the index, not a lookup file, can show that a blob is missing */
 	return mark_tree(r, m, tree, 0, e);
 }
 

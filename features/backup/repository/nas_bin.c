@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds out whether a NAS moves deleted files into a recycle bin, so that retention frees no space.
+ * Detects whether a NAS moves deleted files into a recycle bin, in which case pruning frees no space.
  *
- * A bin is a directory at the top of the share, such as #recycle, @Recycle, .recycle or trashbox. It outlasts the
- * setting, so only a file that has just been deleted proves that it is in use. */
+ * A recycle bin is a directory at the top of the share, such as #recycle, @Recycle, .recycle or trashbox. The directory
+ * remains after the feature is turned off, so only a freshly deleted file in it proves that it is in use. */
 #include "features/backup/repository/nas.h"
 
 #include <errno.h>
@@ -14,8 +14,9 @@
 struct search {
 	const struct nas_client *client;
 	struct nas_connection *connection;
-	char deleted[3 * PATH_BYTES_MAX]; /* from the top of the share; "": nothing was */
-	char owners[3][sizeof(((struct repository_location *)0)->account) + 2]; /* "", "/USER" and "/DOMAIN/USER" */
+	char deleted[3 * PATH_BYTES_MAX]; /* the deleted file's path from the top of the share, or "" */
+	/* Per-user subdirectories to try in a recycle bin: "", "/USER" and "/DOMAIN/USER". */
+	char owners[3][sizeof(((struct repository_location *)0)->account) + 2];
 };
 
 static bool is_named_like_a_bin(const struct nas_entry *entry)
@@ -29,7 +30,7 @@ static bool is_named_like_a_bin(const struct nas_entry *entry)
 	return false;
 }
 
-/* The account is USER, USER@DOMAIN or DOMAIN\USER. */
+/* Fills s->owners from @account, which is USER, USER@DOMAIN or DOMAIN\USER. */
 static void name_owners(const char *account, struct search *s)
 {
 	const char *separator = strchr(account, '\\'), *user = separator ? separator + 1 : account;
@@ -41,8 +42,8 @@ static void name_owners(const char *account, struct search *s)
 			       user);
 }
 
-/* A bin may have a directory for each user, and may keep the file's directories. Returns the first result that is not
- * -ENOENT. */
+/* Looks for the deleted file in the recycle bin @bin: with and without a per-user directory, and with and without the
+ * file's original directories. Returns 0 if it is found, or the first error other than -ENOENT, or else -ENOENT. */
 static int look_in(const struct search *s, const char *bin)
 {
 	char path[sizeof s->deleted + sizeof s->owners[0] + NAME_MAX + 2];
@@ -61,7 +62,8 @@ static int look_in(const struct search *s, const char *bin)
 	return rc;
 }
 
-/* Many a NAS shows the bin only to administrators. Bins usually belong to the SMB service, so NFS needs a proof. */
+/* Reports the recycle bin that holds the deleted file. Many NAS models let only administrators read the bin, so over
+ * SMB an unreadable bin is reported as unproven. Over NFS it is not, because recycle bins usually apply only to SMB. */
 static void search_share(const struct search *s, bool is_smb, struct repository_space *ret)
 {
 	struct buf entries = {0};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * NFS through libnfs: version 3, or 4.0 if the server lacks that or the URL has a port.
+ * The NFS client, based on libnfs. It uses version 3, or 4.0 if the server lacks version 3 or the URL has a port.
  *
- * Writes are unstable until the commit in close_file(). libnfs does not compare their verifiers, so it must not
- * reconnect: a server that reboots then fails the whole file. Requests carry user ID 0, as those of a mount by root
- * do, so the export's squashing decides who owns the files. */
+ * Writes are not durable until the NFS COMMIT in close_file(). libnfs does not compare write verifiers, and so would
+ * not notice a server reboot. Reconnecting is therefore disabled, and a reboot fails the whole file. Requests carry
+ * user ID 0, as with a mount by root, so the export's root squashing decides who owns the files. */
 #include "features/backup/repository/nas.h"
 
 #include <errno.h>
@@ -17,17 +17,18 @@
 
 #define SMALL_WRITE_BYTES 3584
 #define POLL_MS           100
-#define SYN_RETRIES       2 /* 7 s; the timeout of requests does not cover connecting */
+#define SYN_RETRIES       2 /* limits connecting to 7 s, which the request timeout does not cover */
 
 struct nas_connection {
 	struct nfs_context *nfs;
 	struct nfsfh *file;
 	bool is_written, is_writing;
-	int written; /* the result of the last write */
+	int written; /* the result of the last write: a byte count or a negative errno */
 };
 
-/* Three results of libnfs stand for many errors. It then has the server's status only as its name in the protocol. */
-static int status(const struct nas_connection *c, int rc)
+/* Converts the libnfs result @rc to a meaningful errno. libnfs returns -EFAULT, -ERANGE or -1 for many different
+ * errors, and then names the server's status only in its error text. */
+static int to_errno(const struct nas_connection *c, int rc)
 {
 	static const struct {
 		const char *name;
@@ -40,31 +41,33 @@ static int status(const struct nas_connection *c, int rc)
 	for (size_t i = 0; text && i < ARRAY_LEN(names); i++)
 		if (strstr(text, names[i].name))
 			return -names[i].error;
-	if (rc == -ERANGE && text && strstr(text, "ERR_NOENT(")) /* from opening, in libnfs 6 */
+	if (rc == -ERANGE && text && strstr(text, "ERR_NOENT(")) /* libnfs 6 reports a missing file this way on open */
 		return -ENOENT;
 	if (rc == -EINTR)
 		return -ETIMEDOUT;
 	return is_vague ? -ECONNRESET : rc;
 }
 
-/* After an outage, this leaks the few bytes of an open file: libnfs frees them only with the server's response. */
+/* Closes the connection. After an outage this leaks the few bytes of an open file, which libnfs frees only when the
+ * server responds. */
 static void disconnect(struct nas_connection *c)
 {
 	nfs_destroy_context(c->nfs);
 	free(c);
 }
 
+/* Returns a new, unconnected libnfs context for the NFS @version. */
 static struct nas_connection *prepare(const struct nas_address *address, int version)
 {
 	struct nas_connection *c = calloc(1, sizeof *c);
 	char text[128];
 
 	CHECK(c && (c->nfs = nfs_init_context()) != NULL);
-	/* Older versions have these options only in URLs. */
+	/* Older libnfs releases accept these options only in a URL, so parse a dummy URL. */
 	(void)snprintf(text, sizeof text, "nfs://server/export?version=%d&auto-traverse-mounts=0&nfsport=%u", version,
 		       address->port);
 	nfs_destroy_url(nfs_parse_url_dir(c->nfs, text));
-	/* A server takes two clients of one name for a client that has rebooted. */
+	/* Use a random client name: a server treats a second client with the same name as a reboot of the first. */
 	(void)snprintf(text, sizeof text, "kedge-%016llx", (unsigned long long)random_u64());
 	nfs4_set_client_name(c->nfs, text);
 	nfs_set_uid(c->nfs, 0);
@@ -79,11 +82,11 @@ static struct nas_connection *prepare(const struct nas_address *address, int ver
 static int mount_export(const struct nas_address *address, int version, struct nas_connection **ret)
 {
 	struct nas_connection *c = prepare(address, version);
-	int rc = status(c, nfs_mount(c->nfs, address->host, address->path));
+	int rc = to_errno(c, nfs_mount(c->nfs, address->host, address->path));
 	struct nfs_stat_64 st;
 
-	if (rc == 0) /* a server that requires a privileged port may refuse only now */
-		rc = status(c, nfs_stat64(c->nfs, "/", &st));
+	if (rc == 0) /* a server that requires a privileged port may refuse only the first request after the mount */
+		rc = to_errno(c, nfs_stat64(c->nfs, "/", &st));
 	if (rc == 0)
 		*ret = c;
 	else
@@ -96,6 +99,7 @@ static bool is_refusal(int rc)
 	return rc == -EACCES || rc == -EPERM || rc == -ENOENT || rc == -ENOTDIR;
 }
 
+/* Mounts the export. Without a port in the URL, tries both NFS versions, starting with the version that last worked. */
 static int connect_to(const struct nas_address *address, struct nas_connection **ret, struct err *e)
 {
 	static _Atomic bool prefers_4;
@@ -124,20 +128,20 @@ static int create_file(struct nas_connection *c, const char *path)
 {
 	c->is_written = true;
 #ifdef LIBNFS_API_V2
-	return status(c, nfs_open2(c->nfs, path, O_WRONLY | O_CREAT, 0644, &c->file));
+	return to_errno(c, nfs_open2(c->nfs, path, O_WRONLY | O_CREAT, 0644, &c->file));
 #else
-	return status(c, nfs_create(c->nfs, path, O_WRONLY, 0644, &c->file));
+	return to_errno(c, nfs_create(c->nfs, path, O_WRONLY, 0644, &c->file));
 #endif
 }
 
 static int open_file(struct nas_connection *c, const char *path, uint64_t *ret_bytes)
 {
-	int rc = status(c, nfs_open(c->nfs, path, O_RDONLY, &c->file));
+	int rc = to_errno(c, nfs_open(c->nfs, path, O_RDONLY, &c->file));
 	struct nfs_stat_64 st;
 
 	c->is_written = false;
 	if (rc == 0)
-		rc = status(c, nfs_fstat64(c->nfs, c->file, &st));
+		rc = to_errno(c, nfs_fstat64(c->nfs, c->file, &st));
 	if (rc == 0)
 		*ret_bytes = st.nfs_size;
 	return rc;
@@ -147,7 +151,7 @@ static void written_cb(int rc, struct nfs_context *nfs KEDGE_UNUSED, void *data 
 {
 	struct nas_connection *c = ctx;
 
-	c->written = status(c, rc);
+	c->written = to_errno(c, rc);
 	c->is_writing = false;
 }
 
@@ -160,7 +164,8 @@ static bool begin_write(struct nas_connection *c, uint64_t offset, const void *d
 #endif
 }
 
-/* nfs_pwrite() loses the server's status. libnfs 4.0 can encode only small writes of NFSv4. */
+/* Writes to the open file with the asynchronous API, because nfs_pwrite() loses the server's status. Falls back to
+ * SMALL_WRITE_BYTES, because libnfs 4.0 can encode only small NFSv4 writes. */
 static ssize_t write_file(struct nas_connection *c, uint64_t offset, const void *data, size_t n)
 {
 	c->is_writing = true;
@@ -179,44 +184,44 @@ static ssize_t write_file(struct nas_connection *c, uint64_t offset, const void 
 static ssize_t read_file(struct nas_connection *c, uint64_t offset, void *ret, size_t n)
 {
 #ifdef LIBNFS_API_V2
-	return status(c, nfs_pread(c->nfs, c->file, ret, n, offset));
+	return to_errno(c, nfs_pread(c->nfs, c->file, ret, n, offset));
 #else
-	return status(c, nfs_pread(c->nfs, c->file, offset, n, ret));
+	return to_errno(c, nfs_pread(c->nfs, c->file, offset, n, ret));
 #endif
 }
 
 static int close_file(struct nas_connection *c)
 {
-	int rc = c->is_written ? status(c, nfs_fsync(c->nfs, c->file)) : 0;
-	int closed = rc == -ETIMEDOUT || rc == -ECONNRESET ? rc : status(c, nfs_close(c->nfs, c->file));
+	int rc = c->is_written ? to_errno(c, nfs_fsync(c->nfs, c->file)) : 0;
+	int closed = rc == -ETIMEDOUT || rc == -ECONNRESET ? rc : to_errno(c, nfs_close(c->nfs, c->file));
 
 	return rc < 0 ? rc : closed;
 }
 
 static int rename_file(struct nas_connection *c, const char *from, const char *to)
 {
-	return status(c, nfs_rename(c->nfs, from, to));
+	return to_errno(c, nfs_rename(c->nfs, from, to));
 }
 
 static int unlink_file(struct nas_connection *c, const char *path)
 {
-	return status(c, nfs_unlink(c->nfs, path));
+	return to_errno(c, nfs_unlink(c->nfs, path));
 }
 
 static int make_directory(struct nas_connection *c, const char *path)
 {
-	return status(c, nfs_mkdir2(c->nfs, path, 0755));
+	return to_errno(c, nfs_mkdir2(c->nfs, path, 0755));
 }
 
 static int remove_directory(struct nas_connection *c, const char *path)
 {
-	return status(c, nfs_rmdir(c->nfs, path));
+	return to_errno(c, nfs_rmdir(c->nfs, path));
 }
 
 static int list_directory(struct nas_connection *c, const char *path, struct buf *ret)
 {
 	struct nfsdir *directory;
-	int rc = status(c, nfs_opendir(c->nfs, path, &directory));
+	int rc = to_errno(c, nfs_opendir(c->nfs, path, &directory));
 
 	if (rc < 0)
 		return rc;
@@ -225,7 +230,7 @@ static int list_directory(struct nas_connection *c, const char *path, struct buf
 
 		if (strcmp(found->name, ".") == 0 || strcmp(found->name, "..") == 0)
 			continue;
-		if (!(found->mode & S_IFMT)) /* its attributes could not be read: it has just been deleted */
+		if (!(found->mode & S_IFMT)) /* no attributes: the entry was just deleted, so list again */
 			rc = -EAGAIN;
 		text_fit(entry.name, sizeof entry.name, found->name);
 		buf_append(ret, &entry, sizeof entry);
@@ -237,7 +242,7 @@ static int list_directory(struct nas_connection *c, const char *path, struct buf
 static int measure_space(struct nas_connection *c, struct target_space *ret)
 {
 	struct nfs_statvfs_64 fs;
-	int rc = status(c, nfs_statvfs64(c->nfs, "/", &fs));
+	int rc = to_errno(c, nfs_statvfs64(c->nfs, "/", &fs));
 
 	if (rc == 0)
 		*ret = target_space_of(fs.f_blocks, fs.f_bfree, fs.f_bavail, fs.f_frsize);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * SMB 2 and 3 through Samba's libsmbclient. It brings a hundred libraries, so it is loaded only for such a target.
+ * The client for SMB 2 and 3, based on Samba's libsmbclient. That depends on about a hundred libraries, so it is loaded
+ * with dlopen(), and only for an SMB target.
  *
- * It has global state, so one call runs at a time; a large read or write sends its requests in parallel. It cannot
- * flush, so files are opened with write-through; see map_open_params_to_ntcreate(). */
+ * libsmbclient has global state, so only one call runs at a time; a large read or write still sends its requests in
+ * parallel. It cannot flush, so files are opened with write-through: see map_open_params_to_ntcreate(). */
 #include "features/backup/repository/nas.h"
 
 #include "base/codec.h"
@@ -50,11 +51,11 @@ typedef bool open_mapping(const char *name, int mode, int function, uint32_t *re
 			  uint32_t *ret_disposition, uint32_t *ret_options, uint32_t *ret_private);
 
 static open_mapping *samba_mapping;
-static bool writes_through; /* the file that was opened last */
+static bool writes_through; /* whether the most recently opened file has write-through */
 
-/* libsmbclient turns O_SYNC into a mode of SMB 1, and this function of libsmbconf then drops it, so a NAS that lost
- * power would lose complete backups. The program exports this wrapper in its place. create_file() refuses a Samba that
- * does not call it. */
+/* Wraps the libsmbconf function of the same name, to turn on write-through. libsmbclient converts O_SYNC to an SMB 1
+ * open mode, which the original function drops, so a NAS that lost power could lose finished backups. The program
+ * exports this symbol to override the original. create_file() fails if Samba does not call the wrapper. */
 __attribute__((visibility("default"))) open_mapping map_open_params_to_ntcreate;
 
 bool map_open_params_to_ntcreate(const char *name, int mode, int function, uint32_t *ret_access, uint32_t *ret_sharing,
@@ -70,6 +71,7 @@ bool map_open_params_to_ntcreate(const char *name, int mode, int function, uint3
 
 /* ---- connections ---- */
 
+/* Loads libsmbclient and its functions, once. Returns false if the library or a function is missing. */
 static bool load(void)
 {
 	static const struct {
@@ -90,7 +92,7 @@ static bool load(void)
 	return true;
 }
 
-/* Valid until the next call with the same @slot. */
+/* Returns the smb:// URL of @path. The string is valid until the next call with the same @slot. */
 static char *url_of(struct nas_connection *c, const char *path, size_t slot)
 {
 	struct buf *url = c->urls + slot;
@@ -98,7 +100,8 @@ static char *url_of(struct nas_connection *c, const char *path, size_t slot)
 
 	url->len = 0;
 	buf_append(url, "smb://", 6);
-	/* The library takes a colon for the beginning of the port, but knows the names that Windows has for IPv6. */
+	/* libsmbclient reads any colon as the start of the port, so write an IPv6 address in Windows' form
+	 * "ADDRESS.ipv6-literal.net", with dashes. */
 	for (const char *at = host; *at; at++)
 		buf_append(url, *at == ':' ? "-" : at, 1);
 	if (strchr(host, ':'))
@@ -108,13 +111,15 @@ static char *url_of(struct nas_connection *c, const char *path, size_t slot)
 	return (char *)url->data;
 }
 
-static SMBCCTX *enter(const struct nas_connection *c)
+/* Takes the global mutex for a libsmbclient call, clears errno, and returns the connection's context. */
+static SMBCCTX *begin_call(const struct nas_connection *c)
 {
 	(void)pthread_mutex_lock(&mutex);
 	errno = 0;
 	return c->context;
 }
 
+/* Returns 0 if the directory of the target's URL is accessible, or a negative errno. The caller holds the mutex. */
 static int stat_share(struct nas_connection *c)
 {
 	struct stat st;
@@ -125,9 +130,10 @@ static int stat_share(struct nas_connection *c)
 	return S_ISDIR(st.st_mode) ? 0 : -ENOTDIR;
 }
 
-/* The library reconnects between files, and reports a share that it cannot reach then like a missing or forbidden
- * file. */
-static int leave(struct nas_connection *c, bool is_ok)
+/* Releases the global mutex, and returns 0 if @is_ok, or else the negative errno. libsmbclient reconnects between
+ * files, and reports a failed reconnect as a missing or forbidden file. Such errors become -ECONNRESET if the share
+ * itself is inaccessible. */
+static int end_call(struct nas_connection *c, bool is_ok)
 {
 	int rc = errno ? -errno : -EIO;
 
@@ -137,7 +143,7 @@ static int leave(struct nas_connection *c, bool is_ok)
 	return is_ok ? 0 : rc;
 }
 
-/* The account is USER, USER@DOMAIN or DOMAIN\USER. */
+/* Gives libsmbclient the domain, user and password. The target's account is USER, USER@DOMAIN or DOMAIN\USER. */
 static void credentials_cb(SMBCCTX *context, const char *server KEDGE_UNUSED, const char *share KEDGE_UNUSED,
 			   char *domain, int domain_size, char *user, int user_size, char *password, int password_size)
 {
@@ -215,25 +221,25 @@ static int connect_to(const struct nas_address *address, struct nas_connection *
 
 static int create_file(struct nas_connection *c, const char *path)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 
 	writes_through = false;
 	c->file = smb.getFunctionOpen(x)(x, url_of(c, path, 0), O_WRONLY | O_CREAT | O_EXCL | O_SYNC, 0644);
 	if (c->file && !writes_through)
 		errno = ELIBBAD;
-	return leave(c, c->file && writes_through);
+	return end_call(c, c->file && writes_through);
 }
 
 static int open_file(struct nas_connection *c, const char *path, uint64_t *ret_bytes)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 	struct stat st;
 
 	c->file = smb.getFunctionOpen(x)(x, url_of(c, path, 0), O_RDONLY, 0);
 	if (!c->file || smb.getFunctionFstat(x)(x, c->file, &st) < 0)
-		return leave(c, false);
+		return end_call(c, false);
 	*ret_bytes = (uint64_t)st.st_size;
-	return leave(c, true);
+	return end_call(c, true);
 }
 
 static bool seek(const struct nas_connection *c, uint64_t offset)
@@ -243,65 +249,65 @@ static bool seek(const struct nas_connection *c, uint64_t offset)
 
 static ssize_t write_file(struct nas_connection *c, uint64_t offset, const void *data, size_t n)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 	ssize_t done = seek(c, offset) ? smb.getFunctionWrite(x)(x, c->file, data, n) : -1;
-	int rc = leave(c, done >= 0);
+	int rc = end_call(c, done >= 0);
 
 	return rc < 0 ? rc : done;
 }
 
 static ssize_t read_file(struct nas_connection *c, uint64_t offset, void *ret, size_t n)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 	ssize_t done = seek(c, offset) ? smb.getFunctionRead(x)(x, c->file, ret, n) : -1;
-	int rc = leave(c, done >= 0);
+	int rc = end_call(c, done >= 0);
 
 	return rc < 0 ? rc : done;
 }
 
 static int close_file(struct nas_connection *c)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 
-	return leave(c, smb.getFunctionClose(x)(x, c->file) == 0);
+	return end_call(c, smb.getFunctionClose(x)(x, c->file) == 0);
 }
 
 static int rename_file(struct nas_connection *c, const char *from, const char *to)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 
-	return leave(c, smb.getFunctionRename(x)(x, url_of(c, from, 0), x, url_of(c, to, 1)) == 0);
+	return end_call(c, smb.getFunctionRename(x)(x, url_of(c, from, 0), x, url_of(c, to, 1)) == 0);
 }
 
 static int unlink_file(struct nas_connection *c, const char *path)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 
-	return leave(c, smb.getFunctionUnlink(x)(x, url_of(c, path, 0)) == 0);
+	return end_call(c, smb.getFunctionUnlink(x)(x, url_of(c, path, 0)) == 0);
 }
 
 static int make_directory(struct nas_connection *c, const char *path)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 
-	return leave(c, smb.getFunctionMkdir(x)(x, url_of(c, path, 0), 0755) == 0);
+	return end_call(c, smb.getFunctionMkdir(x)(x, url_of(c, path, 0), 0755) == 0);
 }
 
 static int remove_directory(struct nas_connection *c, const char *path)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 
-	return leave(c, smb.getFunctionRmdir(x)(x, url_of(c, path, 0)) == 0);
+	return end_call(c, smb.getFunctionRmdir(x)(x, url_of(c, path, 0)) == 0);
 }
 
 static int list_directory(struct nas_connection *c, const char *path, struct buf *ret)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 	SMBCFILE *directory = smb.getFunctionOpendir(x)(x, url_of(c, path, 0));
 	struct stat st;
 
 	if (!directory)
-		return leave(c, false);
+		return end_call(c, false);
 	for (const struct libsmb_file_info *found; (found = smb.getFunctionReaddirPlus2(x)(x, directory, &st));) {
 		struct nas_entry entry = {.bytes = found->size, .is_directory = S_ISDIR(st.st_mode)};
 
@@ -309,16 +315,16 @@ static int list_directory(struct nas_connection *c, const char *path, struct buf
 		if (strcmp(entry.name, ".") != 0 && strcmp(entry.name, "..") != 0)
 			buf_append(ret, &entry, sizeof entry);
 	}
-	return leave(c, smb.getFunctionClosedir(x)(x, directory) == 0);
+	return end_call(c, smb.getFunctionClosedir(x)(x, directory) == 0);
 }
 
-/* A block has f_bsize bytes for each of its f_frsize sectors. The total and f_bavail are those of the user's quota, but
- * f_bfree is the volume's. */
+/* Measures the share's space. libsmbclient reports the block size as f_frsize sectors of f_bsize bytes. f_bfree is not
+ * used: it describes the whole volume, while the total and f_bavail follow the user's quota. */
 static int measure_space(struct nas_connection *c, struct target_space *ret)
 {
-	SMBCCTX *x = enter(c);
+	SMBCCTX *x = begin_call(c);
 	struct statvfs fs = {0};
-	int rc = leave(c, smb.getFunctionStatVFS(x)(x, url_of(c, "/", 0), &fs) == 0);
+	int rc = end_call(c, smb.getFunctionStatVFS(x)(x, url_of(c, "/", 0), &fs) == 0);
 	uint64_t block = (uint64_t)fs.f_bsize * (fs.f_frsize ? fs.f_frsize : 1);
 
 	if (rc == 0)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Creates and opens a repository: its key file, its configuration, and files that are named by their hash. */
+ * Creates, opens and loads a repository. Handles its key file and `config`, and the files that are named by their
+ * hash. */
 #include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/lookup.h"
 
@@ -17,7 +18,7 @@ int repository_get(struct repository *r, const char *directory, const struct id 
 {
 	struct target_name name = target_name(directory, id);
 
-	/* A second read tells a damaged file from a damaged transfer. */
+	/* Download a second time after a hash mismatch, in case only the transfer was damaged. */
 	for (int attempt = 0; attempt < 2; attempt++) {
 		int rc = target_get(&r->target, name.text, 0, 0, ret, e);
 		struct id hash;
@@ -91,7 +92,8 @@ static json_t *unseal_json(const struct key *key, const struct buf *sealed)
 	return json;
 }
 
-static void generate(const char *password, struct state *s)
+/* Generates a master key and a repository ID, and puts the key file and `config` of a new repository into @s. */
+static void generate_key_and_config(const char *password, struct state *s)
 {
 	struct buf salt = {0}, sealed = {0};
 	struct key master, derived;
@@ -122,6 +124,7 @@ static void generate(const char *password, struct state *s)
 	buf_free(&sealed);
 }
 
+/* Uploads the committed key file and `config`, and then commits the state without them. */
 static int write_first_files(struct repository *r, struct err *e)
 {
 	int rc = repository_put(r, "keys", &r->state.key, e);
@@ -135,7 +138,8 @@ static int write_first_files(struct repository *r, struct err *e)
 	return state_commit(r, NULL, e);
 }
 
-/* Both files are committed before they are written, so a deposed owner's late `config` has the same content. */
+/* Creates the repository. The key file and `config` are committed before they are uploaded, so a former owner's late
+ * upload has the same content (B10). */
 static int create(struct repository *r, struct err *e)
 {
 	struct buf keys = {0};
@@ -150,7 +154,7 @@ static int create(struct repository *r, struct err *e)
 	if (strlen(r->location.password) < REPOSITORY_PASSWORD_BYTES_MIN)
 		return err_set(e, -EINVAL, "a repository's key needs at least %d random characters",
 			       REPOSITORY_PASSWORD_BYTES_MIN);
-	generate(r->location.password, &r->state);
+	generate_key_and_config(r->location.password, &r->state);
 	rc = state_commit(r, NULL, e);
 	return rc < 0 ? rc : write_first_files(r, e);
 }
@@ -165,6 +169,7 @@ static uint64_t integer_field(const json_t *object, const char *name)
 	return (uint64_t)json_integer_value(json_object_get(object, name));
 }
 
+/* Decrypts the master key in the key file @content with @password. Returns false if that fails. */
 static bool open_key_file(const struct buf *content, const char *password, struct key *ret)
 {
 	json_t *file = json_loadb((char *)content->data, content->len, 0, NULL), *master = NULL;
@@ -189,6 +194,8 @@ static bool open_key_file(const struct buf *content, const char *password, struc
 	return is_open;
 }
 
+/* Returns whether the key file @content opens with the location's password or, for a built-in repository, with the VM's
+ * UUID. Sets r->key and r->is_unprotected. */
 static bool try_passwords(struct repository *r, const struct buf *content)
 {
 	const struct repository_location *l = &r->location;
@@ -202,6 +209,7 @@ static bool try_passwords(struct repository *r, const struct buf *content)
 	return r->is_unprotected;
 }
 
+/* Tries the repository's key files until one of them opens. -EKEYREJECTED: the password opens none. */
 static int find_key(struct repository *r, struct err *e)
 {
 	struct buf keys = {0}, content = {0};
@@ -225,6 +233,7 @@ static int find_key(struct repository *r, struct err *e)
 		       r->location.url, r->location.path);
 }
 
+/* Decrypts `config`, checks its version, and checks its ID against the state. An empty state adopts the ID. */
 static int check_config(struct repository *r, const struct buf *sealed, struct err *e)
 {
 	json_t *config = unseal_json(&r->key, sealed);
@@ -245,7 +254,8 @@ static int check_config(struct repository *r, const struct buf *sealed, struct e
 	return 0;
 }
 
-/* The storage may have changed since the commit. A repository that is already there is used instead. */
+/* Finishes an interrupted creation by uploading the committed key file and `config`. If the target meanwhile has
+ * another repository, discards those files and uses that repository. @found is scratch space. */
 static int resume_creation(struct repository *r, struct buf *found, struct err *e)
 {
 	struct state *s = &r->state;
@@ -261,7 +271,8 @@ static int resume_creation(struct repository *r, struct buf *found, struct err *
 	return 0;
 }
 
-/* A listing skips a path without a repository, but must not skip points that have lost their `config`. */
+/* Returns the error for a missing `config`, normally -ENOENT. Callers of LIST skip such paths, so LIST returns -EBADMSG
+ * instead if the path still has snapshot files. */
 static int explain_absence(struct repository *r, struct err *e)
 {
 	struct buf points = {0};
@@ -278,6 +289,7 @@ static int explain_absence(struct repository *r, struct err *e)
 		       r->location.path);
 }
 
+/* Downloads the encrypted `config`. A first backup creates the repository if that file is missing. */
 static int read_config(struct repository *r, struct buf *ret, struct err *e)
 {
 	int rc = r->is_owner && r->state.config.len > 0 ? resume_creation(r, ret, e) : 0;
@@ -307,12 +319,14 @@ int repository_open(struct repository *r, struct err *e)
 	if (rc == 0)
 		rc = check_config(r, &config, e);
 	buf_free(&config);
-	if (rc < 0 || r->request.operation == REPOSITORY_DELTAS) /* it would occupy a copy of the cache for good */
+	/* DELTAS runs indefinitely, so it opens no cache, which it would keep locked. */
+	if (rc < 0 || r->request.operation == REPOSITORY_DELTAS)
 		return rc;
 	return cache_open(r->state.repository, &r->cache, e);
 }
 
-/* Points come before the index, because a point is written after its index files. */
+/* Loads the points before the index. A point is written after its index files, so the index then covers every loaded
+ * point. */
 int repository_load(struct repository *r, bool is_exclusive, struct err *e)
 {
 	int rc = lock_acquire(r, is_exclusive, e);

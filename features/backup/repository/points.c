@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The snapshot files of a repository, and which of them count as points (B10). */
+ * Loads a repository's snapshot files, and determines which of them are live restore points (B10). */
 #include "features/backup/repository/prefetch.h"
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -19,7 +19,8 @@ int points_parse(const struct repository *r, const struct buf *sealed, struct po
 	return rc;
 }
 
-static void add(struct repository *r, const struct id *id, const struct buf *sealed)
+/* Parses the snapshot file @sealed into r->points, or adds its @id to r->damaged_snapshots. */
+static void add_point(struct repository *r, const struct id *id, const struct buf *sealed)
 {
 	struct point p;
 
@@ -29,18 +30,20 @@ static void add(struct repository *r, const struct id *id, const struct buf *sea
 		buf_append(&r->damaged_snapshots, id, sizeof *id);
 }
 
+/* Caches and adds a downloaded snapshot file. Ignores a file that was deleted since the listing. */
 static int fetched_cb(struct repository *r, const struct id *id, const struct buf *sealed, int rc,
 		      struct err *e KEDGE_UNUSED)
 {
 	if (rc == 0) {
 		(void)CACHE_RUN(r->cache, "REPLACE INTO snapshots VALUES (?, ?)", "hb", id, sealed);
-		add(r, id, sealed);
+		add_point(r, id, sealed);
 	}
 	if (rc == -EBADMSG)
 		buf_append(&r->damaged_snapshots, id, sizeof *id);
 	return rc == -EBADMSG || rc == -ENOENT ? 0 : rc;
 }
 
+/* Adds the snapshot files @files, and downloads those that are not cached. */
 static int load_files(struct repository *r, const struct buf *files, struct err *e)
 {
 	struct buf uncached = {0}, sealed = {0};
@@ -54,7 +57,7 @@ static int load_files(struct repository *r, const struct buf *files, struct err 
 		while (cache_next(r->cache, s))
 			cache_bytes(s, 0, &sealed);
 		if (sealed.len > 0)
-			add(r, id, &sealed);
+			add_point(r, id, &sealed);
 		else
 			buf_append(&uncached, id, sizeof *id);
 	}
@@ -64,6 +67,7 @@ static int load_files(struct repository *r, const struct buf *files, struct err 
 	return rc;
 }
 
+/* Removes the snapshot files that are not in the listing @files from the cache. */
 static void drop_cached(struct repository *r, const struct buf *files)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name FROM snapshots", "");
@@ -85,7 +89,8 @@ static int compare_points(const void *a, const void *b)
 	return memcmp(&x->id, &y->id, sizeof x->id);
 }
 
-/* A deposed owner may write its snapshot file after a successor has forgotten that point. */
+/* Moves the points that are not live from r->points to r->forgotten. They can exist because a former owner may upload
+ * its snapshot file after a successor has pruned that point (B10). */
 static void hide_forgotten(struct repository *r)
 {
 	struct point *points = ITEMS(struct point, &r->points);
@@ -117,7 +122,7 @@ int points_load(struct repository *r, struct err *e)
 	qsort(r->points.data, COUNT(struct point, &r->points), sizeof(struct point), compare_points);
 	newest = points_find(r, "", NULL);
 	if (newest && newest->info.number >= r->state.next) {
-		/* The state is missing or older than the repository, so it says nothing about these points. */
+		/* The state is missing, or older than the repository, so adopt all points that the target has. */
 		state_set_live(&r->state, &r->points);
 		buf_free(&r->state.snapshot);
 		r->state.adopted = newest->info.number;
@@ -145,10 +150,12 @@ int points_publish(struct repository *r, struct err *e)
 	struct point p;
 	int rc = points_parse(r, &r->state.snapshot, &p);
 
+	CHECK(r->is_owner); /* B9: only the owner writes snapshot files */
 	if (rc < 0)
 		return err_set(e, -EINVAL, "the repository's state has an invalid point");
 	if (!points_find(r, p.info.id, NULL)) {
-		/* `restic prune` may have run since the commit, and the point had no file to protect its data. */
+		/* Check that the point is still complete. `restic prune` may have run since the commit, when no
+		 * snapshot file protected the point's data. */
 		rc = marks_check(r, &p.tree, e);
 		if (rc == 0)
 			rc = shadows_check(r, &p, e);

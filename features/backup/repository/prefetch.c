@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A window of downloads, each in its own thread. */
+ * Downloads files through a sliding window of threads, one thread for each file. */
 #include "features/backup/repository/prefetch.h"
 
 #include <stdlib.h>
@@ -14,7 +14,8 @@ struct download {
 	struct buf content;
 };
 
-/* Other nodes are near. Under a bandwidth limit, each of many transfers would look stalled. */
+/* A few requests are enough for the built-in target, whose nodes have low latency. Under a bandwidth limit, many
+ * parallel transfers would each be slow enough to look stalled. */
 size_t prefetch_width(const struct repository *r)
 {
 	return r->location.target == REPOSITORY_COPIES || r->request.bytes_per_sec || r->request.shares_link

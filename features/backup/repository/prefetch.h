@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Downloads many small files at a time, so that each does not cost a round trip. */
+ * Downloads many small files in parallel, so that their round trips overlap. */
 #ifndef KEDGE_REPOSITORY_PREFETCH_H
 #define KEDGE_REPOSITORY_PREFETCH_H
 
 #include "features/backup/repository/internal.h"
 
-/* @rc and @e are those of repository_get(). A negative result ends the downloads. */
+/* The callback for each downloaded file. @rc and @e are the result of repository_get(). A negative return value stops
+ * the downloads. */
 typedef int (*prefetch_done)(struct repository *r, const struct id *id, const struct buf *content, int rc,
 			     struct err *e);
 
-/* [main] Calls @done for each struct id in @ids, in their order. */
+/* [main] Downloads the files @ids (an array of struct id) from @directory, and calls @done for each, in the order of
+ * @ids. Returns the first error of @done. */
 int prefetch_each(struct repository *r, const char *directory, const struct buf *ids, prefetch_done done,
 		  struct err *e) KEDGE_MUST_CHECK;
-/* [any] How many requests to keep in flight. */
+/* [any] Returns how many requests to keep in flight. */
 size_t prefetch_width(const struct repository *r);
 
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Extends S3 Object Lock. A bucket's default retention runs from each upload, but a new point needs old files.
+ * Extends the S3 Object Lock of a repository's files. A bucket's default retention period starts at each file's upload,
+ * but a new restore point also depends on old files, whose locks would expire too early.
  *
- * `config` is extended last, so no other file's lock expires before its own. */
+ * `config` is extended last. So the lock of `config` is the first to expire, and shows when to extend again. */
 #include "features/backup/repository/lookup.h"
 
 #include <errno.h>
@@ -10,8 +11,8 @@
 
 #define DAY            (86400 * USEC_PER_SEC)
 #define DAYS_MAX       36500
-#define RENEWALS       10 /* per retention period; each costs one request per file */
-#define SECONDS_LENGTH 19 /* of "2026-03-01T14:30:00" */
+#define RENEWALS       10 /* extensions per retention period; each costs one request per file */
+#define SECONDS_LENGTH 19 /* the length of a time such as "2026-03-01T14:30:00" */
 
 struct protection {
 	struct target *target;
@@ -19,6 +20,7 @@ struct protection {
 	struct buf request, response;
 };
 
+/* Returns the bucket's default retention in @unit, "Days" or "Years", from the response @xml, or 0. */
 static uint64_t default_number(const struct buf *xml, const char *unit)
 {
 	char text[8];
@@ -27,7 +29,8 @@ static uint64_t default_number(const struct buf *xml, const char *unit)
 	return strtoull(text, NULL, 10);
 }
 
-/* Returns the days. Servers refuse in many ways if the bucket has no lock, so only an outage is an error. */
+/* Returns the bucket's default retention in days, or 0 if it has none, and sets p->mode. Servers reject the query in
+ * many ways if the bucket has no Object Lock, so of the failed requests only an outage is an error. */
 static int read_default(struct protection *p, struct err *e)
 {
 	int rc = target_subresource(p->target, NULL, "object-lock", NULL, &p->response, e);
@@ -41,6 +44,7 @@ static int read_default(struct protection *p, struct err *e)
 	return days > DAYS_MAX ? err_set(e, -EIO, "the bucket has an invalid default retention") : (int)days;
 }
 
+/* Returns whether the file @name is locked at least until the time @until. */
 static bool is_locked(struct protection *p, const char *name, const char *until)
 {
 	struct err ignored = {0};
@@ -52,7 +56,8 @@ static bool is_locked(struct protection *p, const char *name, const char *until)
 	return strncmp(date, until, SECONDS_LENGTH) >= 0;
 }
 
-/* A lock that is already longer cannot be shortened. */
+/* Extends the lock of the file @name. The server refuses to shorten a lock, so a refusal is ignored if the existing
+ * lock lasts long enough. */
 static int extend(struct protection *p, const char *name, struct err *e)
 {
 	int rc = target_subresource(p->target, name, "retention", &p->request, &p->response, e);
@@ -79,7 +84,7 @@ static int extend_all(struct protection *p, struct err *e)
 	return rc < 0 ? rc : extend(p, "config", e);
 }
 
-/* S3 refuses the requests of a clock that is wrong by more than minutes. */
+/* The local clock can be trusted here, because S3 refuses all requests if it is wrong by more than minutes. */
 int protect_run(struct repository *r, struct err *e)
 {
 	struct protection p = {.target = &r->target};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The formats of kedge-backup's messages. */
+ * The encodings of kedge-backup's messages, and helpers that both sides of the protocol use. */
 #include "features/backup/repository/protocol.h"
 
 #include <stdlib.h>
@@ -52,7 +52,7 @@ TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T
 
-/* Also the stored header of a delta. */
+/* This encoding is also stored on the target, as the header of a delta. */
 #define T struct repository_step
 TYPE(repository_step, REPOSITORY_STEP, F(U32, action), F(BOOL, is_found), F(U64, delta.chain), F(U64, delta.number),
      F(U64, delta.term), F(STR, delta.newest), F(U64, delta.time), F(STR, delta.reader), F(U64, delta.reader_time),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads blobs, trees and the disks of a point. Packs of trees are kept in the cache. */
+ * Reads blobs, trees and the disks of a restore point. Packs of trees are downloaded whole, and kept in the cache. */
 #include "features/backup/repository/lookup.h"
 
 #include <errno.h>
@@ -44,7 +44,8 @@ int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size
 	return rc == -EBADMSG ? damaged_pack(pack, e) : rc;
 }
 
-static bool read_kept(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret)
+/* Reads the blob @b from the cache's local file of @pack. Returns false if that file is missing or damaged. */
+static bool read_cached_tree(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret)
 {
 	int fd = open(cache_path(r->cache, id_format(pack).text).text, O_RDONLY | O_CLOEXEC);
 	struct buf sealed = {0};
@@ -63,14 +64,16 @@ int missing_blob(const struct id *id, struct err *e)
 	return err_set(e, -EBADMSG, "the repository lacks blob %.12s; " DAMAGE_REMEDY, id_format(id).text);
 }
 
-static bool is_named(const struct buf *content, const struct id *name)
+/* Returns whether the hash of @content is @name. */
+static bool has_hash(const struct buf *content, const struct id *name)
 {
 	struct id hash = id_of(content->data, content->len);
 
 	return id_equal(&hash, name);
 }
 
-/* Notes each damaged blob, so that no new point relies on it. The next backup repairs the pack. */
+/* Checks each blob in @content, a damaged pack, and records the damaged blobs in the cache. New restore points then do
+ * not rely on them, and the next backup repairs the pack. */
 static void note_damage(struct repository *r, int64_t pack, const struct buf *content)
 {
 	struct buf blobs = {0}, plain = {0};
@@ -84,16 +87,17 @@ static void note_damage(struct repository *r, int64_t pack, const struct buf *co
 	buf_free(&plain);
 }
 
+/* Downloads the whole @pack, saves it in the cache, and reads the tree @b from it. */
 static int fetch_tree(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret, struct err *e)
 {
 	struct buf content = {0};
 	int rc = read_pack(r, pack, 0, 0, &content, e);
 
-	if (rc == 0 && !is_named(&content, pack)) /* a second read tells a damaged pack from a damaged transfer */
+	if (rc == 0 && !has_hash(&content, pack)) /* download again, in case only the transfer was damaged */
 		rc = read_pack(r, pack, 0, 0, &content, e);
 	if (rc == 0) {
 		cache_keep_tree_pack(r->cache, pack, &content);
-		if (!is_named(&content, pack))
+		if (!has_hash(&content, pack))
 			note_damage(r, b->pack, &content);
 		if (blob_open_in(&r->key, &r->codec, b, &content, ret) < 0)
 			rc = damaged_pack(pack, e);
@@ -102,7 +106,8 @@ static int fetch_tree(struct repository *r, const struct id *pack, const struct 
 	return rc;
 }
 
-/* Only a whole pack comes from a copy that has it intact. */
+/* Retries a damaged blob of a built-in repository by downloading its whole pack. Only a download of a whole file is
+ * checked against its hash, and so falls back to an intact copy on another node. */
 static bool read_other_copy(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret)
 {
 	struct buf content = {0};
@@ -114,6 +119,7 @@ static bool read_other_copy(struct repository *r, const struct id *pack, const s
 	return is_read;
 }
 
+/* Reads the blob @id from the pack that the cache names for it. */
 static int read_located(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e)
 {
 	struct buf sealed = {0};
@@ -126,7 +132,7 @@ static int read_located(struct repository *r, bool is_tree, const struct id *id,
 		return missing_blob(id, e);
 	pack = cache_pack_name(r->cache, b.pack);
 	if (is_tree)
-		return read_kept(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
+		return read_cached_tree(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
 	rc = read_pack(r, &pack, b.offset, b.length, &sealed, e);
 	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0 && !read_other_copy(r, &pack, &b, ret))
 		rc = suspect_pack(r, b.pack, e);
@@ -206,7 +212,8 @@ int read_point(struct repository *r, const struct point *p, struct manifest *ret
 	return rc;
 }
 
-/* The entry for @chunk in the tree @id, which is at @level. NULL, with the error in @e: there is none. */
+/* Returns the entry that leads to @chunk in the tree @id, which is at @level. Returns NULL, with the error in @e, if
+ * the tree is unreadable or lacks the entry. */
 static const struct tree_node *find_entry(struct cursor *c, int level, const struct id *id, uint64_t chunk,
 					  struct err *e)
 {

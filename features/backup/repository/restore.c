@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
+ * Writes the disks of a restore point to their destinations.
+ *
+ * It first compares each chunk with the destination, and lists the chunks that differ in the SQL table `work`. It then
+ * downloads them in the order of their packs; each parallel job reads one range of a pack. If a destination has content
+ * worth keeping, a first pass only checks the chunks, and a second pass writes them. */
 #include "features/backup/repository/restore.h"
 
 #include "features/backup/repository/lookup.h"
@@ -12,11 +16,11 @@
 #include <string.h>
 
 #define ATTEMPTS     5
-#define FLIGHT_BYTES (32u << 20) /* of all jobs */
-#define GAP_SHARE    12 /* to save requests, a job may also read so small a share of chunks that it does not need */
+#define FLIGHT_BYTES (32u << 20) /* the most bytes that all jobs together request at a time */
+#define GAP_SHARE    12          /* to save requests, up to 1/12 of a job's range may be chunks that are not needed */
 #define WRITE_BYTES  (1u << 20)
 
-/* What the destination of one disk holds. */
+/* The state for finding out which chunks the destination of one disk already holds. */
 struct comparison {
 	enum repository_holds holds;
 	struct device *device;
@@ -26,7 +30,9 @@ struct comparison {
 	size_t consumed;
 };
 
-static int held_chunk(struct comparison *c, uint64_t chunk, struct id *ret, struct err *e)
+/* Sets @ret to the ID of the data that the destination holds at @chunk, or to an all-zero ID if that is unknown. Call
+ * this for every chunk, in ascending order. */
+static int destination_chunk_id(struct comparison *c, uint64_t chunk, struct id *ret, struct err *e)
 {
 	*ret = *zero_id(&c->zero, chunk);
 	if (c->holds == REPOSITORY_HOLDS_PREVIOUS && chunk < disk_chunks(c->previous.disk))
@@ -58,6 +64,7 @@ int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const str
 	return 0;
 }
 
+/* Schedules the chunks of disk @i that differ from its destination. */
 static int plan_disk(struct restore *s, size_t i, struct err *e)
 {
 	const struct disk *disk = s->disks[i], *previous = manifest_find(&s->previous, disk->name);
@@ -82,7 +89,7 @@ static int plan_disk(struct restore *s, size_t i, struct err *e)
 
 		rc = cursor_chunk(&cursor, chunk, &wanted, e);
 		if (rc == 0)
-			rc = held_chunk(&c, chunk, &held, e);
+			rc = destination_chunk_id(&c, chunk, &held, e);
 		if (rc == 0 && !id_equal(&wanted, &held))
 			rc = restore_plan_chunk(s, i, chunk, &wanted, id_equal(&wanted, zero_id(&c.zero, chunk)), e);
 	}
@@ -97,6 +104,7 @@ static bool follows(const struct piece *a, const struct piece *b)
 	return b->disk == a->disk && b->chunk == a->chunk + 1;
 }
 
+/* Reads the job's range into j->sealed, from the spool or the target. The checking pass saves it in the spool. */
 static int fetch_range(struct job *j)
 {
 	struct restore *s = j->restore;
@@ -110,7 +118,8 @@ static int fetch_range(struct job *j)
 	return rc;
 }
 
-/* Only a whole pack comes from a copy that has it intact. */
+/* Replaces the job's damaged range by downloading the whole pack of a built-in repository. Only a download of a whole
+ * file is checked against its hash, and so falls back to an intact copy on another node. */
 static bool fetch_from_other_copy(struct job *j)
 {
 	struct repository *r = j->restore->r;
@@ -123,7 +132,7 @@ static bool fetch_from_other_copy(struct job *j)
 	return true;
 }
 
-/* Appends it to the plaintext. */
+/* Decrypts and checks the chunk @p, and appends it to j->plain. Returns false if the chunk is damaged. */
 static bool open_piece(struct job *j, const struct piece *p)
 {
 	size_t before = j->plain.len, offset = p->blob.offset - j->range.start;
@@ -140,11 +149,13 @@ int restore_note_damage(struct restore *s, size_t disk, uint64_t chunk, struct e
 {
 	const struct disk *d = s->disks[disk];
 
+	CHECK(!lookup_is_open(s->r)); /* B24, R6: only the index can declare a chunk damaged */
 	return device_trim(&s->devices[disk], chunk * d->chunk_bytes, disk_chunk_length(d, chunk), e);
 }
 
-/* A guest gets an error for what this reports, so each chunk has a second chance in a request of its own. */
-static int salvage(struct job *j)
+/* Downloads each chunk of a damaged range again in a separate request. Writes the intact chunks, and reports the others
+ * as damaged. The second attempt matters because the guest gets I/O errors for reported chunks (R6). */
+static int retry_each_chunk(struct job *j)
 {
 	struct restore *s = j->restore;
 	int rc = 0;
@@ -164,6 +175,8 @@ static int salvage(struct job *j)
 	return rc;
 }
 
+/* Downloads and checks the job's chunks. The writing pass also writes them, and merges adjacent chunks into one
+ * write. */
 static int copy_range(struct task *t)
 {
 	struct job *j = CONTAINER_OF(t, struct job, task);
@@ -194,10 +207,11 @@ static int run_job(struct task *t)
 	struct job *j = CONTAINER_OF(t, struct job, task);
 	int rc = copy_range(t);
 
-	return rc == -EBADMSG && j->restore->skips_damage ? salvage(j) : rc;
+	return rc == -EBADMSG && j->restore->skips_damage ? retry_each_chunk(j) : rc;
 }
 
-/* A chunk can occur several times. */
+/* Returns the number of unneeded bytes between the job's last blob and @b. That is 0 if @b is the same blob, which
+ * happens when a chunk occurs several times. */
 static uint64_t gap_before(const struct job *j, const struct blob *b)
 {
 	const struct blob *last = j->n > 0 ? &j->pieces[j->n - 1].blob : b;
@@ -205,6 +219,8 @@ static uint64_t gap_before(const struct job *j, const struct blob *b)
 	return b->offset > last->offset + last->length ? b->offset - last->offset - last->length : 0;
 }
 
+/* Returns whether the job @j can also take the blob @b: it is in the same pack, and the range stays within its
+ * limits. */
 static bool fits(const struct restore *s, const struct job *j, const struct blob *b)
 {
 	const struct blob *first = &j->pieces[0].blob;
@@ -226,6 +242,7 @@ static void start_job(struct restore *s, struct job *j)
 	task_start(&j->task, run_job);
 }
 
+/* Waits for the job @j, records any damage in the cache, and empties the job for reuse. */
 static int finish_job(struct restore *s, struct job *j, struct err *e)
 {
 	int rc = task_wait(&j->task, e);
@@ -237,6 +254,7 @@ static int finish_job(struct restore *s, struct job *j, struct err *e)
 	return rc;
 }
 
+/* Groups the scheduled chunks into jobs, in the order of their packs, and runs the jobs. */
 static int fetch_once(struct restore *s, struct err *e)
 {
 	struct sqlite3_stmt *rows =
@@ -269,6 +287,7 @@ static int fetch_once(struct restore *s, struct err *e)
 	return rc;
 }
 
+/* Reloads the index, and updates the location of each scheduled chunk. */
 static int locate_again(struct restore *s, struct err *e)
 {
 	struct cache *cache = s->r->cache;
@@ -286,7 +305,7 @@ static int locate_again(struct restore *s, struct err *e)
 	return rc;
 }
 
-/* A collection that began before this restore may move blobs. */
+/* Retries with a reloaded index if a pack has disappeared: a prune that began before this restore may move blobs. */
 int restore_fetch_all(struct restore *s, struct err *e)
 {
 	uint64_t done = progress.done;
@@ -304,7 +323,8 @@ int restore_fetch_all(struct restore *s, struct err *e)
 	return rc;
 }
 
-/* A destination that has grown since the point is zeroed beyond it. */
+/* Writes the scheduled all-zero chunks of disk @i. If the destination is larger than the disk in the restore point,
+ * also zeroes the rest. */
 static int write_zeroes(struct restore *s, size_t i, struct err *e)
 {
 	struct sqlite3_stmt *rows = cache_query(
@@ -346,6 +366,7 @@ static int open_disk(struct restore *s, size_t i, struct err *e)
 	return rc;
 }
 
+/* Runs a normal restore: schedules the chunks, checks them first if a destination has content, and then writes them. */
 static int restore_disks(struct restore *s, struct err *e)
 {
 	bool checks_first = false;
@@ -357,7 +378,8 @@ static int restore_disks(struct restore *s, struct err *e)
 		rc = plan_disk(s, i, e);
 	if (rc == 0 && checks_first) {
 		progress.total += progress.total;
-		if (s->r->location.target != REPOSITORY_COPIES) /* it would take space that volumes may need */
+		/* No spool for the built-in target: it would use space that volumes may need. */
+		if (s->r->location.target != REPOSITORY_COPIES)
 			spool_open(&s->spool);
 		rc = restore_fetch_all(s, e);
 	}
@@ -374,7 +396,8 @@ static int restore_disks(struct restore *s, struct err *e)
 	return rc;
 }
 
-/* Reflinks would pass on the damage of a single copy, so such a point is copied. */
+/* Verifies the shadows of @point, and sends those disks to the supervisor, which can then restore them by reflinks.
+ * Sends none if any copy is damaged, because a reflink would pass on the damage; the data is then copied instead. */
 static int offer_shadows(struct restore *s, const struct point *point, const struct point *previous, struct err *e)
 {
 	struct shadow_checker checker = {.r = s->r};
@@ -392,6 +415,7 @@ static int offer_shadows(struct restore *s, const struct point *point, const str
 	return rc;
 }
 
+/* Reads the disks of the requested point and, if possible, of the point that the destination holds now. */
 static int load_points(struct restore *s, struct err *e)
 {
 	struct repository *r = s->r;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the operations that write the disks of a point share. Everything is [main] unless it says otherwise. */
+ * The parts that a normal restore and an instant restore share. Functions are [main] unless they are tagged
+ * otherwise. */
 #ifndef KEDGE_REPOSITORY_RESTORE_H
 #define KEDGE_REPOSITORY_RESTORE_H
 
@@ -9,21 +10,22 @@
 #define JOBS       TARGET_REQUESTS_MAX
 #define JOB_PIECES 256
 
+/* One chunk to restore: its blob, and its position on a destination disk. */
 struct piece {
 	struct blob blob;
 	size_t disk;
 	uint64_t chunk;
 };
 
-/* One ranged read of a pack. */
+/* One range request to a pack, and the chunks in that range. Each job runs in its own thread. */
 struct job {
 	struct task task;
 	struct restore *restore;
 	struct spool_range range;
-	uint64_t spooled, gap_bytes;
+	uint64_t spooled, gap_bytes; /* the range's offset in the spool, or SPOOL_NONE; its unneeded bytes */
 	struct piece pieces[JOB_PIECES];
 	size_t n;
-	bool has_damage; /* that it has skipped */
+	bool has_damage; /* the job has skipped a damaged chunk */
 	struct codec codec;
 	struct buf sealed, plain;
 };
@@ -34,21 +36,23 @@ struct restore {
 	struct manifest point, previous;
 	const struct disk *disks[REPOSITORY_DISKS_MAX];
 	struct device devices[REPOSITORY_DISKS_MAX];
-	bool writes;       /* otherwise this pass only checks */
-	bool skips_damage; /* and reports it to the destination (proto/fetch.h) */
+	bool writes;       /* false during the first pass, which only checks the data */
+	bool skips_damage; /* report damaged chunks to the destination instead of failing (proto/fetch.h) */
 	struct spool spool;
 	struct job jobs[JOBS];
 };
 
-/* Open the point and the destinations, and call @body. */
+/* Loads the restore point, opens the destination disks, calls @body, and cleans up. Returns the first error. */
 int restore_perform(struct repository *r, int (*body)(struct restore *s, struct err *e),
 		    struct err *e) KEDGE_MUST_CHECK;
-/* Add a row to the table `work`. -EBADMSG: the index lacks the chunk. */
+/* Schedules the blob @id to be written as chunk number @chunk of @disk, by adding a row to the SQL table `work`. A
+ * chunk with @is_zero needs no blob. -EBADMSG: the index lacks the blob. */
 int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const struct id *id, bool is_zero,
 		       struct err *e) KEDGE_MUST_CHECK;
-/* Read the chunks of that table. */
+/* Downloads and checks all scheduled chunks that are not zeroes, and the disks that are shadows. Also writes them if
+ * s->writes is set. */
 int restore_fetch_all(struct restore *s, struct err *e) KEDGE_MUST_CHECK;
-/* [any] */
+/* [any] Tells the destination of an instant restore that a chunk is damaged, by a TRIM request (R6). */
 int restore_note_damage(struct restore *s, size_t disk, uint64_t chunk, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

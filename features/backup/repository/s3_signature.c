@@ -11,7 +11,8 @@
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
 
-/* An invalid URL has no parts, and the transfer then reports it. */
+/* Appends @prefix and one @part of @url to @ret, if the URL has that part. An invalid URL has no parts; the transfer
+ * reports that error later. */
 static void append_part(CURLU *url, CURLUPart part, const char *prefix, struct buf *ret)
 {
 	char *text;
@@ -22,7 +23,7 @@ static void append_part(CURLU *url, CURLUPart part, const char *prefix, struct b
 	curl_free(text);
 }
 
-/* Frees @line. */
+/* Appends @line to @headers, and frees @line. */
 static void move_header(struct buf *line, struct curl_slist **headers)
 {
 	*headers = curl_slist_append(*headers, (char *)line->data);
@@ -30,6 +31,7 @@ static void move_header(struct buf *line, struct curl_slist **headers)
 	buf_free(line);
 }
 
+/* Returns the hash of the canonical request, and appends the names of the signed headers to @ret_names. */
 static struct id hash_request(const char *method, CURLU *url, const struct curl_slist *headers, const char *body_hash,
 			      struct buf *ret_names)
 {
@@ -50,7 +52,8 @@ static struct id hash_request(const char *method, CURLU *url, const struct curl_
 	return hash;
 }
 
-/* Each of @texts, up to a NULL, is authenticated with the previous result as the key. */
+/* Appends the signature to @ret, in hexadecimal. It is a chain of HMACs over the NULL-terminated @texts, in which each
+ * result is the key for the next text. */
 static void append_signature(const char *secret, const char *const *texts, struct buf *ret)
 {
 	struct buf key = {0}, text = {0};

@@ -7,8 +7,9 @@
 
 struct curl_slist;
 
-/* [any] Add the host, the date, the hash of @body (may be NULL) and the authorization to @headers. The query of @url
- * must be canonical. The headers so far must be "name:value", in lower case, sorted, and before "host". */
+/* [any] Signs a request: appends the host, the hash of @body (may be NULL), the date and the authorization to @headers.
+ * The query of @url must be in canonical form. Existing headers must be "name:value", in lower case, sorted, and must
+ * sort before "host". */
 void s3_sign(const struct repository_location *location, const char *method, const char *url, const struct buf *body,
 	     struct curl_slist **headers);
 

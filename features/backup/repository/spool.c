@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The spool of a restore. */
+ * Implements the spool, a temporary file for the data that a restore has downloaded and not yet written. */
 #include "features/backup/repository/spool.h"
 
 #include "features/backup/repository/internal.h"
@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #define BYTES_MAX  (4ULL << 30)
-#define FREE_SHARE 10 /* the guests' disks are on the same file system */
+#define FREE_SHARE 10 /* use at most 1/10 of the free space, which the guests' disks share */
 
 struct entry {
 	struct spool_range range;

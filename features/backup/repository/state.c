@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The owner's state, which the supervisor stores without reading it. */
+ * Encodes, changes and commits the repository's state. The supervisor stores the state as opaque bytes. */
 #include "features/backup/repository/internal.h"
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -9,11 +9,12 @@
 
 #define SNAPSHOT_FILE_BYTES_MAX 3072
 
-/* Little-endian and inclusive. */
+/* A range of live point numbers. Both ends are inclusive and little-endian. */
 struct range {
 	uint32_t first, last;
 };
 
+/* struct state in the form that is encoded. */
 struct stored {
 	char repository[REPOSITORY_ID_BYTES], deletions[REPOSITORY_ID_BYTES];
 	uint64_t next, adopted;
@@ -112,6 +113,8 @@ void state_set_live(struct state *s, const struct buf *points)
 			state_add(s, ITEMS(struct point, points)[i].info.number);
 }
 
+/* Fills in the revision and the statistics of a commit. A point with lost sectors is never reported as the newest
+ * (B20). */
 static void describe(const struct repository *r, struct repository_commit *ret)
 {
 	const struct point *newest = NULL;
@@ -142,13 +145,14 @@ int state_commit(struct repository *r, const struct id *base, struct err *e)
 	CHECK(r->is_owner);
 	describe(r, &commit);
 	if (base) {
+		CHECK(r->state.snapshot.len > 0); /* B10: a new base is committed together with its snapshot file */
 		memcpy(commit.base, id_format(base).text, sizeof commit.base);
 		commit.number = r->state.next - 1;
 		commit.changes = (struct message_bin){(const uint8_t *)r->changes, r->n_changes * sizeof *r->changes};
 	}
 	encode(&r->state, &encoded);
 	commit.state = (struct message_bin){encoded.data, encoded.len};
-	/* A collection leaves space for the snapshot file of the next backup. */
+	/* A prune must leave space in the state for the snapshot file of the next backup. */
 	if (encoded.len > REPOSITORY_STATE_BYTES_MAX - (is_forgetting ? SNAPSHOT_FILE_BYTES_MAX : 0)) {
 		buf_free(&encoded);
 		return err_set(e, -EINVAL, "the retention keeps more than about 1000 separate points: shorten it");

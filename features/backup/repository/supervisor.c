@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Talks to the supervisor. Every step of an operation survives a crash, so cancellation simply exits. */
+ * Implements the connection to the supervisor. An operation is crash-safe at every step, so cancelling simply exits the
+ * process. */
 #include "features/backup/repository/supervisor.h"
 
 #include <errno.h>
@@ -12,7 +13,7 @@
 #include <unistd.h>
 
 #define REPORT_MS         500
-#define BYTES_PER_SEC_MIN (16u << 10) /* slower transfers would look stalled */
+#define BYTES_PER_SEC_MIN (16u << 10) /* the lowest bandwidth limit; slower transfers would look stalled */
 
 struct progress progress;
 
@@ -23,9 +24,10 @@ static struct {
 	_Atomic bool is_idle, is_exiting;
 	uint64_t bytes_per_sec;
 	pthread_mutex_t mutex;
-	usec_t paid_until; /* when the bytes transferred so far are within the limit */
+	usec_t paid_until; /* the time at which the bandwidth limit will have allowed all bytes transferred so far */
 } self = {.mutex = PTHREAD_MUTEX_INITIALIZER};
 
+/* Maps error codes to outcomes. Any other code is REPOSITORY_RETRY. */
 static const struct {
 	int code;
 	enum repository_outcome outcome;
@@ -73,7 +75,7 @@ _Noreturn void supervisor_exit(struct repository_result *result, const struct er
 	result->done = progress.done;
 	result->sent = progress.sent;
 	result->received = progress.received;
-	(void)pthread_mutex_lock(&self.mutex); /* no progress report follows */
+	(void)pthread_mutex_lock(&self.mutex); /* never unlocked, so that no progress report follows the result */
 	(void)send_message(&repository_result_type, result, -1, true);
 	_exit(e->code != 0);
 }
@@ -121,6 +123,8 @@ static void report(void)
 	(void)pthread_mutex_unlock(&self.mutex);
 }
 
+/* The watchdog thread: reports progress until the supervisor closes the socket or a signal arrives, and then exits the
+ * process. */
 static void *watch(void *unused)
 {
 	struct pollfd events[] = {{.fd = STDIN_FILENO, .events = POLLRDHUP}, {.fd = self.signals, .events = POLLIN}};
@@ -173,7 +177,7 @@ void supervisor_transfer(_Atomic uint64_t *counter, size_t n)
 	until = (self.paid_until > now ? self.paid_until : now) + n * USEC_PER_SEC / self.bytes_per_sec;
 	self.paid_until = until;
 	(void)pthread_mutex_unlock(&self.mutex);
-	/* Running slightly ahead lets the transfer itself overlap with the time that it costs. */
+	/* Allow running 50 ms ahead of the limit, so that the time of the transfer itself is not added to the pause. */
 	if (until > now + 50 * USEC_PER_MS)
 		supervisor_sleep(until - now - 50 * USEC_PER_MS);
 }

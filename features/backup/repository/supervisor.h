@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge-backup's end of the control socket: messages, progress, the bandwidth limit, and the end of the process. */
+ * kedge-backup's side of the control socket to kedged, its supervisor: messages, progress reports, the bandwidth limit,
+ * and exiting. Also a small wrapper for threads. */
 #ifndef KEDGE_REPOSITORY_SUPERVISOR_H
 #define KEDGE_REPOSITORY_SUPERVISOR_H
 
@@ -7,7 +8,8 @@
 
 #include <pthread.h>
 
-/* Any thread may add to these. Reports stop while `activity` does not change. */
+/* Progress counters, which any thread may increase. While `activity` does not change, no progress is reported, so the
+ * supervisor can detect a hang. */
 struct progress {
 	_Atomic uint64_t done, total, sent, received;
 	_Atomic uint64_t activity;
@@ -15,23 +17,28 @@ struct progress {
 
 extern struct progress progress;
 
-/* [main] Start the thread that reports progress and exits on cancellation. It calls @periodic about twice a second.
- * @cleanup is called once, by the thread that ends the process. */
+/* [main] Sets the bandwidth limit, and starts the watchdog thread, which reports progress and exits the process on
+ * cancellation. That thread calls @periodic about twice a second. @cleanup is called once, by the thread that exits the
+ * process. */
 void supervisor_watch(uint64_t bytes_per_sec, void (*periodic)(void *ctx), void (*cleanup)(void *ctx), void *ctx);
 
-/* [any] Both block. Without a supervisor they end the process. */
+/* [any] Sends @message, with the descriptor @fd unless that is -1. Blocks. Exits the process if the supervisor is
+ * gone. */
 void supervisor_send(const struct message_type *type, const void *message, int fd);
-/* [main] Replaces the content of @ret, and returns the message's id. */
+/* [main] Waits for a message, replaces the content of @ret by it, and returns its ID, or 0 if it is invalid. Exits the
+ * process if the supervisor is gone. */
 uint32_t supervisor_receive(struct buf *ret, int *ret_fd);
 
-/* [main] While the process waits for a client, silence does not mean that it hangs. */
+/* [main] Sets whether the process is waiting for a client. Progress reports continue while it is idle, so that the
+ * supervisor does not take it for hung. */
 void supervisor_set_idle(bool is_idle);
 
-/* [any] Count @n bytes in @counter, and wait as long as the bandwidth limit requires. */
+/* [any] Adds @n transferred bytes to @counter, and sleeps as long as the bandwidth limit requires. */
 void supervisor_transfer(_Atomic uint64_t *counter, size_t n);
+/* [any] Sleeps for @duration, and then records activity, so that the pause is not taken for a hang. */
 void supervisor_sleep(usec_t duration);
 
-/* [any] Clean up, send @result with the outcome of @e, and exit. @result may be NULL. */
+/* [any] Runs the cleanup callback, sends @result (may be NULL) with the outcome and text of @e, and exits. */
 _Noreturn void supervisor_exit(struct repository_result *result, const struct err *e);
 
 /* A function that runs in its own thread. Zero-initialize. */
@@ -44,8 +51,9 @@ struct task {
 	int rc;
 };
 
+/* Starts a thread that calls @run. The task must not be running. */
 void task_start(struct task *t, int (*run)(struct task *t));
-/* What it returned, with its error in @e (may be NULL); 0 if it was not started. */
+/* Waits for the task, and returns its result, or 0 if it was not started. Copies an error to @e, which may be NULL. */
 int task_wait(struct task *t, struct err *e);
 
 #endif

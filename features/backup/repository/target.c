@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What all targets share: names, retries and sorted listings. */
+ * The code that all types of target share: file names, retries and sorted listings. */
 #include "features/backup/repository/target.h"
 
 #include "base/backoff.h"
@@ -128,6 +128,7 @@ struct gathering {
 	struct buf *files;
 };
 
+/* Adds a listed file to the result, if its path is exactly what target_name() gives for an ID. */
 static void gather_cb(void *ctx, const char *name, uint64_t bytes)
 {
 	const struct gathering *g = ctx;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A repository in a directory. All access is relative to its descriptor, so an unmount cannot redirect a write. */
+ * The target driver for a local or mounted directory. All access is relative to the directory's descriptor, so an
+ * unmount cannot redirect a write to the underlying disk. */
 #include "features/backup/repository/supervisor.h"
 #include "features/backup/repository/target.h"
 
@@ -15,7 +16,7 @@
 #include <unistd.h>
 
 #define STEP_BYTES     (256u << 10)
-#define DEPTH_MAX      3 /* of directories below a cluster's: VM/data/00 */
+#define DEPTH_MAX      3 /* directory levels below a cluster's directory: VM/data/00 */
 #define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
 /* ---- the sandbox of kedged.service ---- */
@@ -39,8 +40,9 @@ static bool is_below(const char *path, const char *const *directories)
 	return false;
 }
 
-/* The service's own /tmp is writable, but is erased when it stops. */
-static bool is_substitute(int directory)
+/* Returns whether @directory is one of the sandbox's private replacements, such as its /tmp. That is writable, but is
+ * erased when the service stops. */
+static bool is_sandbox_private(int directory)
 {
 	struct stat own, other;
 
@@ -51,7 +53,8 @@ static bool is_substitute(int directory)
 	return false;
 }
 
-/* In the sandbox, each writable directory looks like a mount point. */
+/* Returns whether @directory is a mount point on the host, or true if that is unknown. It checks the mounts of PID 1,
+ * because inside the sandbox every writable directory looks like a mount point. */
 static bool is_mounted_on_host(const char *directory)
 {
 	FILE *table = setmntent("/proc/1/mounts", "re");
@@ -77,6 +80,7 @@ static int outside_sandbox(const char *url, struct err *e)
 
 /* ---- files ---- */
 
+/* Converts the positive errno @error to an error code of target.h, and sets @e to a message with a remedy. */
 static int fail(const struct target *t, const char *verb, const char *name, int error, struct err *e)
 {
 	const char *remedy = "";
@@ -100,7 +104,7 @@ static int fail(const struct target *t, const char *verb, const char *name, int 
 		       strerror(error), remedy);
 }
 
-/* These return 0 or an errno. */
+/* Calls fsync() on the directory @name. Returns 0 or a positive errno, as the following helpers do. */
 static int sync_directory(int at, const char *name)
 {
 	int fd = openat(at, name, OPEN_DIRECTORY), error = fd < 0 || fsync(fd) < 0 ? errno : 0;
@@ -120,7 +124,8 @@ static int sync_parent(int at, const char *name)
 	return sync_directory(at, parent);
 }
 
-/* An existing directory is synced too, because its creator may not have got that far. */
+/* Creates the parent directories of @name, durably. Existing directories are synced too, because their creator may have
+ * crashed before its sync. */
 static int make_parents(int at, const char *name)
 {
 	char parent[PATH_BYTES_MAX];
@@ -152,7 +157,7 @@ static int write_file(int at, const char *name, const struct buf *content)
 	}
 	if (!error && fsync(fd) < 0)
 		error = errno;
-	(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* the page cache is for guests */
+	(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* leave the page cache to the guests */
 	return close(fd) < 0 && !error ? errno : error;
 }
 
@@ -164,6 +169,7 @@ static void measure(struct target *t, struct target_space *ret)
 		*ret = target_space_of(fs.f_blocks, fs.f_bfree, fs.f_bavail, fs.f_frsize);
 }
 
+/* Returns whether the file @name fits. Only packs are checked, because other files may use the reserve. */
 static bool has_space(struct target *t, const char *name, size_t bytes)
 {
 	struct target_space space = {0};
@@ -173,6 +179,7 @@ static bool has_space(struct target *t, const char *name, size_t bytes)
 	return target_pack_fits(bytes, &space);
 }
 
+/* Writes a temporary file, syncs it, renames it to @name, and syncs the directory. */
 static int put_file(struct target *t, const char *name, const struct buf *content, struct err *e)
 {
 	struct target_name temporary;
@@ -232,7 +239,8 @@ static int get_file(struct target *t, const char *name, uint64_t offset, size_t 
 	return error ? fail(t, "read", name, error, e) : 0;
 }
 
-/* Returns whether @name contains no files within @depth levels. With @removes, its empty subdirectories are removed. */
+/* Returns whether the directory @name contains only empty directories, down to @depth levels. With @removes, also
+ * deletes the empty subdirectories. */
 static bool is_empty(int at, const char *name, unsigned depth, bool removes)
 {
 	int fd = openat(at, name, OPEN_DIRECTORY);
@@ -253,7 +261,8 @@ static bool is_empty(int at, const char *name, unsigned depth, bool removes)
 	return !has_files;
 }
 
-/* B12 needs the deletion of an index file to be durable before that of its packs. */
+/* Deletes the file @name, and syncs its directory: the deletion of an index file must be durable before its packs are
+ * deleted (B12). */
 static int remove_file(struct target *t, const char *name, struct err *e)
 {
 	int error = ENOENT;
@@ -261,7 +270,7 @@ static int remove_file(struct target *t, const char *name, struct err *e)
 	progress.activity++;
 	if (t->directory >= 0)
 		error = unlinkat(t->directory, name, 0) < 0 ? errno : sync_parent(t->directory, name);
-	if (!error && strcmp(name, "config") == 0) /* the last file of a repository */
+	if (!error && strcmp(name, "config") == 0) /* `config` is deleted last, so remove the empty directories now */
 		(void)is_empty(t->directory, ".", DEPTH_MAX, true);
 	return error ? fail(t, "delete", name, error, e) : 0;
 }
@@ -274,6 +283,7 @@ struct walk {
 
 static int walk_directory(const struct walk *w, int fd, const char *prefix);
 
+/* Reports the entry @name to w->found, or descends into it if it is a first-level subdirectory. */
 static int walk_entry(const struct walk *w, int at, const char *prefix, const char *name)
 {
 	char path[2 * sizeof(((struct dirent *)0)->d_name) + 2];
@@ -282,7 +292,8 @@ static int walk_entry(const struct walk *w, int at, const char *prefix, const ch
 	if (fstatat(at, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : errno;
 	(void)snprintf(path, sizeof path, "%.255s%s%.255s", prefix, prefix[0] ? "/" : "", name);
-	if (w->wants_directories && is_empty(at, name, DEPTH_MAX, false)) /* as in a bucket */
+	/* Skip empty directories, which a bucket would not list. */
+	if (w->wants_directories && is_empty(at, name, DEPTH_MAX, false))
 		return 0;
 	if (S_ISDIR(st.st_mode) == w->wants_directories)
 		w->found(w->ctx, path, (uint64_t)st.st_size);
@@ -291,7 +302,8 @@ static int walk_entry(const struct walk *w, int at, const char *prefix, const ch
 	return 0;
 }
 
-/* Closes @fd. A negative one stands for the error in errno; a missing directory is empty, as in a bucket. */
+/* Lists the directory @fd, and closes @fd. A negative @fd means that opening failed, with the error in errno. A missing
+ * directory is treated as empty, as in a bucket. Returns 0 or a positive errno. */
 static int walk_directory(const struct walk *w, int fd, const char *prefix)
 {
 	DIR *directory = fd < 0 ? NULL : fdopendir(fd);
@@ -329,7 +341,8 @@ static int list_files(struct target *t, const char *directory, target_found foun
 
 static const struct target_driver driver = {put_file, get_file, remove_file, list_files, .measure = measure};
 
-/* Replaces @fd by its subdirectory @name. Only root can pass the directories above a repository. */
+/* Replaces *@fd by its subdirectory @name, and creates that if @creates. Directories above the repository get mode
+ * 0700, so only root can traverse them. Returns 0 or a positive errno. */
 static int descend(int *fd, const char *name, bool creates, bool is_last)
 {
 	bool is_new = creates && mkdirat(*fd, name, is_last ? 0755 : 0700) == 0;
@@ -337,7 +350,7 @@ static int descend(int *fd, const char *name, bool creates, bool is_last)
 	int next = openat(*fd, name, OPEN_DIRECTORY);
 
 	if (next >= 0) {
-		/* With the set-group-ID bit, what root writes with restic stays readable. */
+		/* The set-group-ID bit keeps files readable that root later writes here with restic. */
 		if (creates && is_last && fchown(next, TARGET_USER, TARGET_USER) == 0)
 			(void)fchmod(next, 02755);
 		error = is_new ? sync_directory(*fd, ".") : 0;
@@ -359,7 +372,8 @@ static bool is_unmounted(const char *directory)
 	       !(st.stx_attributes & STATX_ATTR_MOUNT_ROOT);
 }
 
-/* A first backup has no repository ID to compare, and would otherwise fill the file system below the mount point. */
+/* Fails if @url is on a mount point in /etc/fstab that is not mounted. A first backup has no repository ID that would
+ * reveal this, and would fill the underlying file system. */
 static int check_mounts(const char *url, struct err *e)
 {
 	FILE *table = setmntent("/etc/fstab", "re");
@@ -396,7 +410,7 @@ int target_directory_open(struct target *t, bool creates, struct err *e)
 	if (t->directory < 0)
 		return err_set(e, errno == ENOENT ? -ENOENT : -EIO, "cannot open directory %s: %s; is it mounted?", url,
 			       strerror(errno));
-	if (is_substitute(t->directory))
+	if (is_sandbox_private(t->directory))
 		return err_set(e, -EACCES,
 			       "kedged's sandbox replaces %s by a temporary directory; use one below /mnt or /srv",
 			       url);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A repository in an S3 bucket or an Azure container, through libcurl.
+ * The target driver for an S3 bucket or an Azure container, based on libcurl.
  *
- * URLs are canonical (sorted parameters, upper-case escapes), because they are signed as they are. Redirects
- * are errors: they would carry credentials to another server. */
+ * URLs are built in canonical form (sorted parameters, upper-case escapes), because they are signed as they are.
+ * Redirects are errors, since following them would send credentials to another server. */
 #include "base/date.h"
 #include "features/backup/repository/s3_signature.h"
 #include "features/backup/repository/supervisor.h"
@@ -27,25 +27,25 @@ struct parameter {
 
 struct request {
 	struct target *target;
-	const char *method, *name; /* without a name it addresses the bucket */
-	struct parameter query[6]; /* sorted */
+	const char *method, *name; /* if `name` is NULL, the request addresses the bucket */
+	struct parameter query[6]; /* sorted by name, as the signature requires */
 	size_t n_query;
 	const struct buf *body;
 	uint64_t offset;
 	size_t length;
-	struct buf *response; /* may be NULL */
+	struct buf *response; /* receives the body of a successful response; may be NULL */
 	/* private */
 	CURL *curl;
 	struct curl_slist *headers;
-	long *ret_status; /* may be NULL */
+	long *ret_status; /* receives the HTTP status; may be NULL */
 	struct buf failure;
 	size_t uploaded;
-	bool was_challenged; /* by the proxy, since the upload began */
+	bool was_challenged; /* the proxy has answered 407 since the upload began */
 	bool is_too_long;
 	char error[CURL_ERROR_SIZE];
 };
 
-/* Handles are reused for their open connections. */
+/* A pool of idle libcurl handles, which keep their connections open for reuse. */
 static pthread_mutex_t idle_mutex = PTHREAD_MUTEX_INITIALIZER;
 static CURL *idle[TARGET_REQUESTS_MAX];
 static size_t n_idle;
@@ -84,6 +84,7 @@ static long status_of(const struct request *q)
 	return status;
 }
 
+/* Receives a part of the response body, into q->response or, for an error, into q->failure. */
 static size_t write_cb(char *p, size_t size, size_t count, void *ctx)
 {
 	struct request *q = ctx;
@@ -113,7 +114,7 @@ static size_t read_cb(char *p, size_t size, size_t count, void *ctx)
 	return n;
 }
 
-/* libcurl's own timeouts detect a stalled server. */
+/* Records activity during any transfer, even a stalled transfer: libcurl's own timeouts detect stalls. */
 static int progress_cb(void *ctx, curl_off_t down_total, curl_off_t down, curl_off_t up_total, curl_off_t up)
 {
 	(void)ctx;
@@ -139,7 +140,8 @@ static KEDGE_PRINTF(2, 3) void add_header(struct request *q, const char *format,
 
 #define SET(option, value) HTTP_SET(q->curl, option, value)
 
-/* Buckets with a default Object Lock retention require it. OpenSSL in FIPS mode has no MD5. */
+/* Adds the header Content-MD5, which buckets with a default Object Lock retention require. Omits it if OpenSSL has no
+ * MD5, as in FIPS mode. */
 static void add_content_md5(struct request *q)
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
@@ -162,7 +164,8 @@ static void sign_s3(struct request *q, const char *url)
 		add_header(q, "Range: bytes=%" PRIu64 "-%" PRIu64, q->offset, q->offset + q->length - 1);
 }
 
-/* Shared Key: the method, eleven standard headers of which only the length is set, the x-ms- headers, the resource. */
+/* Adds Azure's Shared Key authorization. The signed text has the method, eleven standard headers (of which only the
+ * length is set), the x-ms- headers, and the resource. */
 static void authorize_azure(struct request *q, const char *path)
 {
 	const struct repository_location *l = q->target->location;
@@ -187,7 +190,8 @@ static void authorize_azure(struct request *q, const char *path)
 	buf_free(&signature);
 }
 
-/* The headers are added sorted and without a space, which is their canonical form. */
+/* Adds Azure's headers, and signs the request unless it uses a SAS token. The headers are added in their canonical
+ * form: sorted, and without a space after the colon. */
 static void sign_azure(struct request *q, const char *url)
 {
 	const char *path = strchr(strstr(url, "://") + 3, '/');
@@ -219,7 +223,8 @@ static void append_query(const struct request *q, struct buf *url)
 		buf_printf(url, "%c%s", q->n_query ? '&' : '?', l->secret + (l->secret[0] == '?'));
 }
 
-static void address(struct request *q)
+/* Builds the request's URL, and signs the request. */
+static void set_url_and_sign(struct request *q)
 {
 	const struct repository_location *l = q->target->location;
 	size_t n = strlen(l->url);
@@ -251,6 +256,7 @@ static void configure_transport(struct request *q)
 	SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 }
 
+/* Examines each response header line, and records whether the last status was 407, a proxy's demand for credentials. */
 static size_t status_cb(char *line, size_t size, size_t count, void *ctx)
 {
 	struct request *q = ctx;
@@ -260,7 +266,8 @@ static size_t status_cb(char *line, size_t size, size_t count, void *ctx)
 	return size * count;
 }
 
-/* libcurl may repeat only an upload that the proxy has refused to forward (B12). */
+/* Lets libcurl rewind and repeat an upload only after the proxy has refused to forward it. Otherwise the same pack name
+ * could reach the server twice (B12). */
 static int seek_cb(void *ctx, curl_off_t offset, int origin)
 {
 	struct request *q = ctx;
@@ -273,7 +280,7 @@ static int seek_cb(void *ctx, curl_off_t offset, int origin)
 
 static void configure(struct request *q)
 {
-	address(q);
+	set_url_and_sign(q);
 	SET(HTTPHEADER, q->headers);
 	SET(WRITEFUNCTION, write_cb);
 	SET(WRITEDATA, q);
@@ -293,7 +300,8 @@ static void configure(struct request *q)
 	}
 }
 
-/* The first row that matches applies. A status of 0 and an empty code match anything. */
+/* Maps HTTP statuses and the server's error codes to a result and a remedy. The first matching row applies. A status of
+ * 0 and an empty code match anything. */
 static const struct {
 	long status;
 	const char *code;
@@ -321,7 +329,8 @@ static const struct {
 	{501, "", -EIO, ""},
 };
 
-static int explain_status(const struct request *q, long status, struct err *e)
+/* Sets @e for the HTTP error @status, and returns its error code. Also records a Retry-After header. */
+static int status_error(const struct request *q, long status, struct err *e)
 {
 	const char *remedy = status / 100 == 3 ? "; use the endpoint of the bucket's region" : "";
 	int rc = status >= 500 ? -EAGAIN : -EIO;
@@ -344,7 +353,8 @@ static int explain_status(const struct request *q, long status, struct err *e)
 	return err_set(e, rc, "HTTP status %ld%s%s%s", status, code[0] ? " " : "", code, remedy);
 }
 
-/* A timeout has used up the patience already. */
+/* Returns whether the libcurl error @code should not be retried. A timeout has already used up the time for retries,
+ * and a waiting user should not wait for an unreachable server. */
 static bool is_final(const struct request *q, CURLcode code)
 {
 	return code == CURLE_OPERATION_TIMEDOUT ||
@@ -352,13 +362,14 @@ static bool is_final(const struct request *q, CURLcode code)
 		(code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST));
 }
 
-static int explain(const struct request *q, CURLcode code, struct err *e)
+/* Returns 0 if the finished request succeeded. Otherwise sets @e, and returns an error code of target.h. */
+static int check_result(const struct request *q, CURLcode code, struct err *e)
 {
 	const char *text = http_reason(code, q->error);
 	long status = status_of(q);
 
 	if (status >= 300)
-		return explain_status(q, status, e);
+		return status_error(q, status, e);
 	if (q->is_too_long || (code == CURLE_OK && q->offset > 0 && status != 206))
 		return err_set(e, -EIO, "the server sent more than was requested");
 	if (code == CURLE_OK)
@@ -372,7 +383,8 @@ static int explain(const struct request *q, CURLcode code, struct err *e)
 	return err_set(e, is_final(q, code) ? -EIO : -EAGAIN, "%s", text);
 }
 
-/* Most names end with 64 hex digits, which would crowd the cause out of a message. */
+/* Returns how much of @name to show in an error message. An ID is cut from 64 digits to 8, to leave space for the
+ * cause. */
 static int shown_length(const char *name)
 {
 	const char *slash = strrchr(name, '/'), *last = slash ? slash + 1 : name;
@@ -380,6 +392,7 @@ static int shown_length(const char *name)
 	return strspn(last, "0123456789abcdef") == 64 ? (int)(last - name) + 8 : (int)strlen(name);
 }
 
+/* Sends the request @q once, and waits for the response. */
 static int perform(struct request q, struct err *e)
 {
 	const char *name = q.name ? q.name : "files";
@@ -388,7 +401,7 @@ static int perform(struct request q, struct err *e)
 	q.curl = take_handle();
 	configure_transport(&q);
 	configure(&q);
-	rc = explain(&q, curl_easy_perform(q.curl), e);
+	rc = check_result(&q, curl_easy_perform(q.curl), e);
 	if (q.ret_status)
 		*q.ret_status = status_of(&q);
 	return_handle(q.curl);
@@ -438,9 +451,10 @@ int target_subresource(struct target *t, const char *name, const char *subresour
 		ret->len = 0;
 		rc = perform(q, e);
 	} while (target_retries(t, &retry, rc));
-	return rc < 0 && status < 300 ? -EAGAIN : rc; /* a timeout is no refusal */
+	return rc < 0 && status < 300 ? -EAGAIN : rc; /* without an HTTP error status, the server has not refused */
 }
 
+/* Returns the request for one page of a listing. @marker is NULL for the first page. */
 static struct request page_request(struct target *t, const char *prefix, bool wants_directories, const char *marker)
 {
 	const char *delimiter = wants_directories ? "/" : NULL, *below = prefix[0] ? prefix : NULL;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A repository on an NFS or SMB server. The client is a library, so nothing is mounted: a server that hangs holds up
- * only this process, which can be killed, and no path leads to a local disk.
+ * The target driver for an NFS or SMB server. The client is a library, so nothing is mounted: a hanging server blocks
+ * only this process, which can be killed, and no path can lead to a local disk.
  *
- * Each attempt borrows a connection, or makes one. A file is written under a random name in tmp/, made durable, and
- * renamed. Any error that is not the server's verdict on the request discards the connection, and the attempt is
- * repeated from its beginning, so data that a rebooting server has lost is never taken for written. */
+ * Each attempt at an operation takes a connection from a pool, or opens a new connection. A file is written under a
+ * random name in tmp/, made durable, and renamed. After any error other than a definite answer from the server, the
+ * connection is discarded and the attempt restarts. So data that a rebooting server has lost is never considered
+ * written. */
 #include "features/backup/repository/nas.h"
 #include "base/codec.h"
 #include "features/backup/repository/supervisor.h"
@@ -16,27 +17,29 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SHARED_MAX      4                   /* attempts at a time; those on locks never wait behind a slow transfer */
-#define TIMEOUT_MAX     (45 * USEC_PER_SEC) /* sleeping disks need half of it to spin up */
-#define IDLE_MAX        (20 * USEC_PER_SEC) /* less than any lease of NFSv4 */
+/* The most concurrent attempts; lock files are exempt, so they never wait for a slow transfer. */
+#define SHARED_MAX      4
+#define TIMEOUT_MAX     (45 * USEC_PER_SEC) /* the request timeout; sleeping disks need half as long to spin up */
+#define IDLE_MAX        (20 * USEC_PER_SEC) /* idle connections are dropped before any NFSv4 lease expires */
 #define FIRST_STEP      (64u << 10)
 #define STEP_QUICK      USEC_PER_SEC
-#define DEPTH_MAX       3 /* of directories below a cluster's: VM/data/00 */
+#define DEPTH_MAX       3 /* directory levels below a cluster's directory: VM/data/00 */
 #define LONG_PATH_BYTES (PATH_BYTES_MAX + (DEPTH_MAX + 1) * (NAME_MAX + 1))
 
 struct path {
 	char text[LONG_PATH_BYTES];
 };
 
+/* One attempt at an operation, with the connection that it uses. */
 struct attempt {
 	struct target *target;
 	struct nas_connection *connection;
-	size_t step_bytes;
+	size_t step_bytes; /* the current size of each read or write */
 	usec_t idle_since;
-	bool is_shared;
+	bool is_shared; /* the attempt counts towards SHARED_MAX */
 };
 
-/* A process has one target. */
+/* The client and its pool of connections. They are global because a process has only one target. */
 static struct {
 	const struct nas_client *client;
 	struct nas_address address;
@@ -46,7 +49,7 @@ static struct {
 	struct attempt idle[SHARED_MAX + 1];
 	size_t n_idle, n_shared;
 	uint64_t outages;
-	struct err outage; /* the last one */
+	struct err outage; /* the error of the most recent outage */
 } nas = {.mutex = PTHREAD_MUTEX_INITIALIZER, .freed = PTHREAD_COND_INITIALIZER};
 
 static struct path join(const char *directory, const char *name)
@@ -68,7 +71,7 @@ static struct path path_of(const struct target *t, const char *name)
 
 /* ---- attempts ---- */
 
-/* Anything but the server's verdict on a request. */
+/* Returns whether @rc is a failure of the connection or the server, rather than a definite answer to the request. */
 static bool is_outage(int rc)
 {
 	static const int verdicts[] = {ENOENT, EFBIG,  ENOTDIR, EISDIR, ENAMETOOLONG,
@@ -80,7 +83,8 @@ static bool is_outage(int rc)
 	return rc < 0;
 }
 
-static int explain(const struct target *t, const char *verb, const char *name, int rc, struct err *e)
+/* Converts the client's error @rc to an error code of target.h, and sets @e to a message with a remedy. */
+static int client_error(const struct target *t, const char *verb, const char *name, int rc, struct err *e)
 {
 	const char *remedy = "";
 	int code = rc == -ENOENT ? -ENOENT : -EIO;
@@ -101,8 +105,9 @@ static int explain(const struct target *t, const char *verb, const char *name, i
 		       remedy);
 }
 
-/* Returns @result. */
-static int release(struct attempt *a, const struct err *result, struct err *e)
+/* Ends the attempt @a: returns its connection to the pool, or closes it after an outage. Copies an error in @result to
+ * @e, and returns result->code. */
+static int release_attempt(struct attempt *a, const struct err *result, struct err *e)
 {
 	bool is_kept;
 
@@ -127,8 +132,9 @@ static int release(struct attempt *a, const struct err *result, struct err *e)
 	return result->code;
 }
 
-/* Those that wait share the fate of the attempts before them, instead of each waiting for its own timeout. */
-static int begin(struct target *t, const char *name, struct attempt *ret, struct err *e)
+/* Starts an attempt on the file @name: waits for a free slot, and takes or opens a connection. If another attempt meets
+ * an outage during the wait, fails with the same error, instead of waiting for another timeout. */
+static int begin_attempt(struct target *t, const char *name, struct attempt *ret, struct err *e)
 {
 	bool is_shared = strncmp(name, "locks", 5) != 0;
 	struct err result = {0};
@@ -153,22 +159,25 @@ static int begin(struct target *t, const char *name, struct attempt *ret, struct
 	if (ret->connection)
 		nas.client->disconnect(ret->connection);
 	ret->connection = NULL;
-	return nas.client->connect(&nas.address, &ret->connection, &result) < 0 ? release(ret, &result, e) : 0;
+	return nas.client->connect(&nas.address, &ret->connection, &result) < 0 ? release_attempt(ret, &result, e) : 0;
 }
 
-static int end(struct attempt *a, const char *verb, const char *name, int rc, struct err *e)
+/* Ends the attempt @a, whose client result is @rc, and returns an error code of target.h. @verb and @name go into the
+ * error message. */
+static int end_attempt(struct attempt *a, const char *verb, const char *name, int rc, struct err *e)
 {
 	struct err result = {0};
 
 	if (rc < 0)
-		(void)explain(a->target, verb, name, rc, &result);
-	return release(a, &result, e);
+		(void)client_error(a->target, verb, name, rc, &result);
+	return release_attempt(a, &result, e);
 }
 
 /* ---- files ---- */
 
-/* Steps grow while they are quick. Large ones keep a fast link busy; on a slow one, they would time out. */
-static void account(struct attempt *a, _Atomic uint64_t *counter, size_t n, usec_t began)
+/* Counts @n transferred bytes, and adapts the request size: it doubles after a fast request, and halves after a slow
+ * request. Large requests keep a fast link busy, but would time out on a slow link. */
+static void count_and_adapt_step(struct attempt *a, _Atomic uint64_t *counter, size_t n, usec_t began)
 {
 	supervisor_transfer(counter, n);
 	if (clock_boottime() > began + 2 * STEP_QUICK)
@@ -177,7 +186,8 @@ static void account(struct attempt *a, _Atomic uint64_t *counter, size_t n, usec
 		a->step_bytes *= 2;
 }
 
-/* A server that has not responded is not asked again. */
+/* Closes the open file, and returns @rc if that is an error, or else the result of closing. After an outage it skips
+ * the close, which would only time out too. */
 static int close_file(struct attempt *a, int rc)
 {
 	int closed = is_outage(rc) ? 0 : nas.client->close(a->connection);
@@ -185,7 +195,8 @@ static int close_file(struct attempt *a, int rc)
 	return rc < 0 ? rc : closed;
 }
 
-/* Only an operation that creates the repository creates its path. */
+/* Creates the parent directories of @path. The repository's own directory, and those above it, are created only if the
+ * target was opened with `creates`. */
 static int make_parents(const struct attempt *a, const char *path)
 {
 	struct buf entries = {0};
@@ -196,7 +207,7 @@ static int make_parents(const struct attempt *a, const char *path)
 	     slash && (rc == 0 || rc == -EEXIST); slash = strchr(slash + 1, '/')) {
 		(void)snprintf(parent.text, sizeof parent.text, "%.*s", (int)(slash - path), path);
 		rc = nas.client->mkdir(a->connection, parent.text);
-		/* Some servers check the right to create a directory before they notice that it exists. */
+		/* Some servers return EACCES instead of EEXIST for a directory that exists. */
 		if (rc == -EACCES && nas.client->list(a->connection, parent.text, &entries) == 0)
 			rc = 0;
 	}
@@ -204,6 +215,7 @@ static int make_parents(const struct attempt *a, const char *path)
 	return rc == -EEXIST ? 0 : rc;
 }
 
+/* Writes @data durably to a new file with a random name in tmp/, and sets @ret to its path. */
 static int write_temporary(struct attempt *a, const uint8_t *data, size_t bytes, struct path *ret)
 {
 	struct id id;
@@ -224,14 +236,15 @@ static int write_temporary(struct attempt *a, const uint8_t *data, size_t bytes,
 		if (n <= 0)
 			return close_file(a, n < 0 ? (int)n : -EIO);
 		done += (size_t)n;
-		account(a, &progress.sent, (size_t)n, began);
+		count_and_adapt_step(a, &progress.sent, (size_t)n, began);
 	}
 	return close_file(a, 0);
 }
 
-/* Neither protocol flushes a directory, and Samba and NFS-Ganesha respond before they commit one. A durable write
- * commits the server's journal, and with it the earlier changes. A full server must still delete. */
-static int commit_names(struct attempt *a)
+/* Makes earlier renames and deletions durable. Neither protocol can flush a directory, and Samba and NFS-Ganesha
+ * respond before such changes are durable. So this writes a one-byte file, which commits the server's journal. Only an
+ * outage is an error, because deleting must also work on a full server. */
+static int sync_directories(struct attempt *a)
 {
 	struct path barrier;
 	int rc;
@@ -243,6 +256,7 @@ static int commit_names(struct attempt *a)
 	return 0;
 }
 
+/* Returns -ENOSPC if @name is a pack that does not fit. Other files may use the reserve. */
 static int check_space(const struct attempt *a, const char *name, size_t bytes)
 {
 	struct target_space space;
@@ -256,11 +270,12 @@ static int check_space(const struct attempt *a, const char *name, size_t bytes)
 	return target_pack_fits(bytes, &space) ? 0 : -ENOSPC;
 }
 
-/* libsmbclient reconnects between two calls, perhaps to a server that has lost the new name. */
+/* Makes the rename to @path durable, and checks that the file exists with the size @bytes. libsmbclient may have
+ * reconnected between two calls, to a server that has rebooted and lost the rename. */
 static int confirm(struct attempt *a, const char *path, size_t bytes)
 {
 	uint64_t found = 0;
-	int rc = commit_names(a);
+	int rc = sync_directories(a);
 
 	if (rc == 0)
 		rc = nas.client->open(a->connection, path, &found);
@@ -269,6 +284,7 @@ static int confirm(struct attempt *a, const char *path, size_t bytes)
 	return rc == -ENOENT || (rc == 0 && found != bytes) ? -ECONNRESET : rc;
 }
 
+/* Writes @content to a temporary file, renames that to @name, and confirms the result. */
 static int store(struct attempt *a, const char *name, const struct buf *content)
 {
 	const struct path path = path_of(a->target, name);
@@ -288,12 +304,12 @@ static int store(struct attempt *a, const char *name, const struct buf *content)
 static int put_file(struct target *t, const char *name, const struct buf *content, struct err *e)
 {
 	struct attempt a;
-	int rc = begin(t, name, &a, e);
+	int rc = begin_attempt(t, name, &a, e);
 
 	if (rc < 0)
 		return rc;
 	rc = check_space(&a, name, content->len);
-	return end(&a, "write", name, rc < 0 ? rc : store(&a, name, content), e);
+	return end_attempt(&a, "write", name, rc < 0 ? rc : store(&a, name, content), e);
 }
 
 static int read_range(struct attempt *a, uint64_t offset, size_t length, struct buf *ret)
@@ -307,7 +323,7 @@ static int read_range(struct attempt *a, uint64_t offset, size_t length, struct 
 		if (n <= 0)
 			return (int)n;
 		ret->len += (size_t)n;
-		account(a, &progress.received, (size_t)n, began);
+		count_and_adapt_step(a, &progress.received, (size_t)n, began);
 	}
 	return 0;
 }
@@ -316,7 +332,7 @@ static int get_file(struct target *t, const char *name, uint64_t offset, size_t 
 {
 	struct attempt a;
 	uint64_t bytes;
-	int rc = begin(t, name, &a, e);
+	int rc = begin_attempt(t, name, &a, e);
 
 	if (rc < 0)
 		return rc;
@@ -325,12 +341,13 @@ static int get_file(struct target *t, const char *name, uint64_t offset, size_t 
 		rc = close_file(&a, -EFBIG);
 	else if (rc == 0)
 		rc = close_file(&a, read_range(&a, offset, length ? length : (size_t)bytes, ret));
-	return end(&a, "read", name, rc, e);
+	return end_attempt(&a, "read", name, rc, e);
 }
 
 /* ---- directories ---- */
 
-/* 1: @path has a file within @depth levels. With @removes, its empty subdirectories are removed. */
+/* Returns 1 if the directory @path has a file within @depth levels, 0 if not, or an error. With @removes, also deletes
+ * the empty subdirectories. */
 static int has_files(const struct attempt *a, const char *path, unsigned depth, bool removes)
 {
 	struct buf entries = {0};
@@ -347,33 +364,35 @@ static int has_files(const struct attempt *a, const char *path, unsigned depth, 
 		rc = found ? found : rc;
 	}
 	buf_free(&entries);
-	if (rc == -EACCES || rc == -EPERM) /* it may be another cluster's */
+	if (rc == -EACCES || rc == -EPERM) /* an unreadable directory may hold another cluster's files */
 		return 1;
 	return rc == -ENOENT ? 0 : rc;
 }
 
-/* B12 needs the deletion of an index file to be durable before that of its packs. */
+/* Deletes the file @name. Except for locks and temporary files, makes that durable: the deletion of an index file must
+ * be durable before its packs are deleted (B12). */
 static int remove_file(struct target *t, const char *name, struct err *e)
 {
 	struct attempt a;
-	int rc = begin(t, name, &a, e);
+	int rc = begin_attempt(t, name, &a, e);
 
 	if (rc < 0)
 		return rc;
 	rc = nas.client->unlink(a.connection, path_of(t, name).text);
 	if (rc == 0 && a.is_shared && strncmp(name, "tmp/", 4) != 0)
-		rc = commit_names(&a);
-	if (rc == 0 && strcmp(name, "config") == 0) /* the last file of a repository */
+		rc = sync_directories(&a);
+	if (rc == 0 && strcmp(name, "config") == 0) /* `config` is deleted last, so remove the empty directories now */
 		(void)has_files(&a, path_of(t, "").text, DEPTH_MAX, true);
-	return end(&a, "delete", name, rc, e);
+	return end_attempt(&a, "delete", name, rc, e);
 }
 
-/* For the top, @name is "", and a directory without files is left out, as in a bucket. */
+/* Replaces @ret by the entries of the directory @name. For the top directory, @name is "", and subdirectories without
+ * files are not reported as directories, as in a bucket. */
 static int read_directory(struct target *t, const char *name, struct buf *ret, struct err *e)
 {
 	const struct path path = path_of(t, name);
 	struct attempt a;
-	int rc = begin(t, name, &a, e);
+	int rc = begin_attempt(t, name, &a, e);
 
 	if (rc < 0)
 		return rc;
@@ -387,9 +406,11 @@ static int read_directory(struct target *t, const char *name, struct buf *ret, s
 		rc = entry->is_directory ? has_files(&a, join(path.text, entry->name).text, DEPTH_MAX, false) : 0;
 		entry->is_directory = rc > 0;
 	}
-	return end(&a, "list", name, rc == -ENOENT || rc > 0 ? 0 : rc, e);
+	return end_attempt(&a, "list", name, rc == -ENOENT || rc > 0 ? 0 : rc, e);
 }
 
+/* Calls @found for the files in @directory and in its direct subdirectories, or, if @directory is "", for the top-level
+ * directories. @below is the current subdirectory, or "". */
 static int walk(struct target *t, const char *directory, const char *below, target_found found, void *ctx,
 		struct err *e)
 {
@@ -423,9 +444,9 @@ static void measure(struct target *t, struct target_space *ret)
 {
 	struct attempt a;
 
-	if (begin(t, "", &a, &(struct err){0}) < 0)
+	if (begin_attempt(t, "", &a, &(struct err){0}) < 0)
 		return;
-	(void)end(&a, "measure", "", nas.client->space(a.connection, ret), NULL);
+	(void)end_attempt(&a, "measure", "", nas.client->space(a.connection, ret), NULL);
 }
 
 static void find_bin(struct target *t, const char *deleted, struct repository_space *ret)
@@ -435,6 +456,8 @@ static void find_bin(struct target *t, const char *deleted, struct repository_sp
 	nas_find_bin(nas.client, &nas.address, deleted ? path.text : NULL, ret);
 }
 
+/* Decodes the percent escapes of a URL path, and removes trailing slashes. Returns false for an invalid escape, or an
+ * escaped character below 0x20. */
 static bool decode_path(const char *text, char ret[PATH_BYTES_MAX])
 {
 	size_t n = 0;
@@ -454,7 +477,8 @@ static bool decode_path(const char *text, char ret[PATH_BYTES_MAX])
 	return true;
 }
 
-/* The target's kind has checked its authority. */
+/* Splits @url into host, port and path, which point to static memory. The host and port were already validated when the
+ * target was applied. */
 static bool parse_url(const char *url, struct nas_address *ret)
 {
 	static char host[PATH_BYTES_MAX], path[PATH_BYTES_MAX];

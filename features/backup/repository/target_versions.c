@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * An S3 bucket as it was at an earlier time, read from the versions of its objects.
+ * The read-only driver for an S3 bucket as it was at an earlier time, which it reads from the objects' versions.
  *
- * That is what a crash at that time would have left, so every point in it is complete (B10, B12). */
+ * That state is what a crash at that time would have left, so every restore point in it is complete (B10, B12). */
 #include "features/backup/repository/target.h"
 
 #include <errno.h>
@@ -10,6 +10,7 @@
 
 #define PAGES_MAX 100000
 
+/* Appends all pages of the listing of versions to @ret. */
 static int list_all(struct target *t, bool wants_directories, struct buf *ret, struct err *e)
 {
 	struct version_marker marker = {0};
@@ -32,7 +33,7 @@ static int compare_name(const void *name, const void *version)
 	return strcmp(name, ((const struct target_version *)version)->name.text);
 }
 
-/* By name, then newest first. */
+/* Orders versions by name, and the versions of one object newest first. */
 static int compare_versions(const void *a, const void *b)
 {
 	const struct target_version *x = a, *y = b;
@@ -43,7 +44,8 @@ static int compare_versions(const void *a, const void *b)
 	return order ? order : (x->position > y->position) - (x->position < y->position);
 }
 
-/* The first call reads `config`, before any other thread uses the target. */
+/* Lists all versions once, and keeps for each object the version that was current at `as_of`. This needs no lock: the
+ * first call comes from reading `config`, before any other thread uses the target. */
 static int load(struct target *t, struct err *e)
 {
 	struct target_version *all;

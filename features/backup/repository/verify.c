@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Checks a repository without trusting the cache. The owner also removes what is damaged from the index (B13). */
+ * Verifies a repository.
+ *
+ * It empties the cache, so that the index is read again, and checks all packs of trees and a sample of the data packs.
+ * If that finds damage, it reads all packs. Then it checks that every restore point has its blobs. An owner also
+ * removes the damaged blobs from the repository (B13). */
 #include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -14,11 +18,12 @@ struct job {
 	int64_t pack;
 	struct id name;
 	struct buf blobs, content, plain;
-	struct buf damaged; /* rows of blobs */
+	struct buf damaged; /* int64_t: the cache rows of the damaged blobs */
 	bool is_damaged;
 	struct codec codec;
 };
 
+/* Downloads one pack, and checks its hash and each of its blobs. Runs in the job's thread. */
 static int check_pack(struct task *t)
 {
 	struct job *j = CONTAINER_OF(t, struct job, task);
@@ -39,6 +44,7 @@ static int check_pack(struct task *t)
 	return 0;
 }
 
+/* Waits for the job @j, and records the damage that it found in the cache. */
 static int finish_job(struct repository *r, struct job *j, struct err *e)
 {
 	int rc = task_wait(&j->task, e);
@@ -52,8 +58,9 @@ static int finish_job(struct repository *r, struct job *j, struct err *e)
 	return rc;
 }
 
-/* How far the slice of a pack is behind the request's first one. A name is a hash, so the slices have similar sizes. */
-static uint32_t distance_of(struct repository *r, int64_t pack)
+/* Returns how many slices after the request's `first_slice` the pack in row @pack lies, wrapping around. A pack's slice
+ * follows from its name, which is a hash, so the slices have similar sizes. */
+static uint32_t slice_distance(struct repository *r, int64_t pack)
 {
 	const struct id name = cache_pack_name(r->cache, pack);
 	uint32_t slice = (uint32_t)(name.bytes[0] << 8 | name.bytes[1]) * REPOSITORY_SLICES >> 16;
@@ -61,7 +68,7 @@ static uint32_t distance_of(struct repository *r, int64_t pack)
 	return (slice + REPOSITORY_SLICES - r->request.first_slice % REPOSITORY_SLICES) % REPOSITORY_SLICES;
 }
 
-/* The slices that it takes to reach `read_percent` of the data, and the empty ones after them. */
+/* Returns how many slices must be read to cover `read_percent` of the data, plus any empty slices that follow them. */
 static uint32_t count_slices(struct repository *r)
 {
 	struct sqlite3_stmt *s = cache_query(r->cache,
@@ -72,7 +79,7 @@ static uint32_t count_slices(struct repository *r)
 	uint32_t n = 0;
 
 	while (cache_next(r->cache, s)) {
-		bytes[distance_of(r, cache_number(s, 0))] += (uint64_t)cache_number(s, 1);
+		bytes[slice_distance(r, cache_number(s, 0))] += (uint64_t)cache_number(s, 1);
 		total += (uint64_t)cache_number(s, 1);
 	}
 	while (n < REPOSITORY_SLICES && (bytes[n] == 0 || taken * 100 < total * r->request.read_percent))
@@ -80,7 +87,8 @@ static uint32_t count_slices(struct repository *r)
 	return n;
 }
 
-/* Packs of trees are always in the sample, because every point depends on them. */
+/* Puts the cache rows of the packs to check into @ret, and the rest into @ret_others. The sample always includes packs
+ * that were damaged before, and all packs of trees, because every restore point depends on trees. */
 static void sample_packs(struct repository *r, struct buf *ret, struct buf *ret_others)
 {
 	struct sqlite3_stmt *s;
@@ -93,7 +101,7 @@ static void sample_packs(struct repository *r, struct buf *ret, struct buf *ret_
 	while (cache_next(r->cache, s)) {
 		int64_t pack = cache_number(s, 0);
 
-		buf_append(cache_number(s, 1) || distance_of(r, pack) < r->result.slices ? ret : ret_others, &pack,
+		buf_append(cache_number(s, 1) || slice_distance(r, pack) < r->result.slices ? ret : ret_others, &pack,
 			   sizeof pack);
 	}
 }
@@ -132,7 +140,8 @@ static int check_packs(struct repository *r, const struct buf *packs, struct err
 	return rc;
 }
 
-/* Returns the number of points that are damaged or missing. With @checker, it reads shadows. */
+/* Checks that each restore point has all its blobs, and sends the point to the supervisor. With @checker, also reads
+ * the shadows. Returns the number of damaged or missing points, or an error. */
 static int64_t check_points(struct repository *r, struct shadow_checker *checker, struct err *e)
 {
 	int64_t lost = (int64_t)state_count(&r->state) - (r->state.snapshot.len > 0), damaged = 0;
@@ -176,7 +185,9 @@ int repository_check_points(struct repository *r, struct err *e)
 			  : (int)points;
 }
 
-static int conclude(struct repository *r, const struct copy_damage *in_copies, struct err *e)
+/* Checks the restore points, and lets an owner repair the packs. Returns -EBADMSG with a summary if anything was
+ * damaged. */
+static int finish_verification(struct repository *r, const struct copy_damage *in_copies, struct err *e)
 {
 	struct shadow_checker checker = {.r = r};
 	int64_t files = CACHE_RUN(r->cache, "SELECT count(*) FROM packs WHERE is_damaged", "") +
@@ -196,7 +207,7 @@ static int conclude(struct repository *r, const struct copy_damage *in_copies, s
 		       r->location.url, r->location.path, files, points);
 }
 
-/* Damage in the sample is a reason to read everything. */
+/* Reads the packs outside the sample only if the sample has damage. */
 int verify_run(struct repository *r, struct err *e)
 {
 	struct buf sample = {0}, others = {0};
@@ -217,5 +228,5 @@ int verify_run(struct repository *r, struct err *e)
 		rc = check_packs(r, &others, e);
 	buf_free(&sample);
 	buf_free(&others);
-	return rc < 0 ? rc : conclude(r, &in_copies, e);
+	return rc < 0 ? rc : finish_verification(r, &in_copies, e);
 }

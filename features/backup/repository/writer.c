@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Gathers blobs into packs, and uploads several packs at a time. */
+ * Collects blobs into packs, and uploads several packs in parallel. Data and trees go into separate packs. */
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define TREE_PACK_BYTES (4u << 20) /* readers fetch these whole */
+#define TREE_PACK_BYTES (4u << 20) /* smaller than data packs, because readers download tree packs whole */
 #define PACK_BLOBS_MAX  8192
-#define HEADER_BYTES    (512u << 10) /* enough for that many blobs */
+#define HEADER_BYTES    (512u << 10) /* space for the header of a pack with PACK_BLOBS_MAX blobs */
 #define UPLOADS         3
-#define INDEX_EVERY     (60 * USEC_PER_SEC) /* an interrupted backup resumes from its last index file (B6) */
+/* An interrupted backup resumes from the last index file that it wrote (B6). */
+#define INDEX_EVERY (60 * USEC_PER_SEC)
 
 struct pack_file {
-	int64_t row; /* 0: unused */
+	int64_t row; /* the pack's row in the cache; 0: this slot is unused */
 	bool has_trees;
 	struct buf content, blobs;
 };
@@ -28,7 +29,7 @@ struct upload {
 struct writer {
 	struct repository *r;
 	uint64_t point;
-	struct pack_file open[2]; /* data, trees */
+	struct pack_file open[2]; /* the packs being filled: [0] with data, [1] with trees */
 	struct upload uploads[UPLOADS];
 	size_t next_upload;
 	usec_t index_at;
@@ -39,14 +40,16 @@ struct writer *writer_open(struct repository *r, uint64_t point)
 {
 	struct writer *w = xcalloc(1, sizeof *w);
 
+	CHECK(r->is_owner); /* B9: only the owner writes packs */
 	w->r = r;
 	w->point = point;
 	w->index_at = clock_boottime() + INDEX_EVERY;
 	return w;
 }
 
-/* Each attempt has a new header and so a new name. Otherwise a failed attempt could arrive after the pack was deleted,
- * be used again, and then be lost to a deposed collector (B12). */
+/* Uploads one pack, with retries. Each attempt encrypts the header again, which gives the pack a new name (B12).
+ * Otherwise a delayed attempt could recreate a pack that was deleted meanwhile. A new backup could then use that pack,
+ * and a former owner could delete it again. */
 static int upload_pack(struct task *t)
 {
 	struct upload *u = CONTAINER_OF(t, struct upload, task);
@@ -65,6 +68,7 @@ static int upload_pack(struct task *t)
 	return rc;
 }
 
+/* Waits for the upload @u, records the pack's name and size in the cache, and frees the slot. */
 static int finish_upload(struct writer *w, struct upload *u, struct err *e)
 {
 	int rc = task_wait(&u->task, e);
@@ -80,6 +84,8 @@ static int finish_upload(struct writer *w, struct upload *u, struct err *e)
 	return rc;
 }
 
+/* Starts uploading @pack in the next slot, once that is free, and leaves @pack empty. Also enforces the quota, and
+ * writes an index file when that is due. */
 static int start_upload(struct writer *w, struct pack_file *pack, struct err *e)
 {
 	struct upload *u = &w->uploads[w->next_upload++ % UPLOADS];
