@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Watches the other site's configuration for a plan that has standbys. It is read again only if it or this site's
- * configuration has changed. */
+ * Watches the other site's configuration for each recovery plan with standbys (S12).
+ *
+ * One task per plan runs on the leader. At the plan's interval, it looks for the newest backup of that configuration.
+ * If that backup or this site's configuration has changed, it updates the selected members, copies the objects that the
+ * VMs need, and records the VMs' state. During a job it runs only at the job's request. */
 #include "features/second_site/internal.h"
 #include "features/second_site/selection.h"
 
@@ -8,23 +11,24 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PATIENCE_SEC 10
-#define PUBLISH_WAIT (120 * USEC_PER_SEC)
-#define NAP          (50 * USEC_PER_MS)
+#define LIST_TIMEOUT_SEC 10
+#define BACKUP_WAIT      (120 * USEC_PER_SEC)
+#define SLEEP_STEP       (50 * USEC_PER_MS)
 
+/* The task that watches the other site's configuration for one plan. */
 struct carrier {
-	struct task task; /* its job's object is the plan */
+	struct task task; /* task.job.object names the plan */
 	_Atomic bool is_due;
 
-	/* These belong to the loop. */
-	uint64_t revision; /* of the plan */
+	/* Only the event loop uses these three fields. */
+	uint64_t revision; /* the plan's revision at the last step */
 	bool is_busy, is_requested;
 
 	struct recovery_plan_spec plan;
 	bool serves_job;
 	struct site_note note;
 	struct store_stamp stamp;
-	char point[DIGEST_BYTES_MAX]; /* that was carried at @stamp, or "" */
+	char point[DIGEST_BYTES_MAX]; /* the configuration backup last applied, at @stamp; "": none */
 };
 
 bool site_has_other_peer(struct store *store, const char *plan, const char *peer)
@@ -56,13 +60,15 @@ int site_commit_found(struct task *t, task_function find, void *arg)
 	return rc;
 }
 
-/* ---- one run ---- */
+/* ---- one run of the watcher ---- */
 
+/* Returns true if @vm is missing at this site, or is a standby. */
 static bool is_passive(const struct backups_config *config, const char *vm)
 {
 	return !node_find_vm(config->node, vm) || store_site_role(config->store, vm) >= SITE_STANDBY;
 }
 
+/* Loads the current plan into the watcher @arg. Cancels the task if the plan was deleted. */
 static int load_plan_cb(struct task *t, void *arg)
 {
 	struct site_plans plans = {0};
@@ -77,7 +83,8 @@ static int load_plan_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* CALL_YES: there is something to do. */
+/* Prepares a run of the watcher @arg. Returns CALL_YES if the run is needed: the plan has a selector or a VM that is
+ * not active here, and it has no job other than one that requested this run. */
 static int begin_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -101,11 +108,12 @@ static int begin_cb(struct task *t, void *arg)
 	return c->is_busy ? CALL_YES : 0;
 }
 
-/* @ret stays empty if the other site does not back it up. */
+/* Stores the newest backup of the other site's configuration in @ret. @ret stays empty if that site has never backed up
+ * its configuration. */
 static int find_configuration(struct carrier *c, struct repository_point *ret)
 {
 	struct operation op = {.task = &c->task,
-			       .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC}};
+			       .request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC}};
 	struct backup_source *source = &c->task.spec.source;
 	int rc;
 
@@ -119,8 +127,9 @@ static int find_configuration(struct carrier *c, struct repository_point *ret)
 	return op.result.outcome == REPOSITORY_NOT_FOUND && !c->note.time ? 0 : rc;
 }
 
-/* A pass may have failed for lack of an object. */
-static int conclude_cb(struct task *t, void *arg)
+/* Appends to t->effect the notes that this run has produced. If an object has changed, it also requests a sync pass for
+ * each standby, because the last pass may have failed for lack of that object. */
+static int record_run_cb(struct task *t, void *arg)
 {
 	const struct carrier *c = CONTAINER_OF(t, struct carrier, task);
 	const struct backups_config *config = &t->backups->config;
@@ -138,6 +147,8 @@ static int conclude_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Reads the configuration backup @point, and updates the plan's selected members and copied objects from it. A
+ * configuration from below FEATURE_SITE_NOTES is ignored. */
 static int read_configuration(struct carrier *c, const struct repository_point *point, struct carry *carry)
 {
 	struct rebuild *r = &carry->rebuild;
@@ -167,7 +178,9 @@ static int read_configuration(struct carrier *c, const struct repository_point *
 	return rc;
 }
 
-/* A single failure may pass. None matters as long as the other site is not known to have a configuration. */
+/* Records the result @rc of a run in the plan's note. An error blocks a failover only if it follows another problem or
+ * occurs in a job, because a single failure may be transient. No error blocks as long as the other site is not known to
+ * back up its configuration. */
 static void note_outcome(struct carrier *c, const struct carry *carry, int rc, bool has_point)
 {
 	bool matters = (has_point || c->note.time) && (c->serves_job || c->note.problem[0]);
@@ -178,7 +191,9 @@ static void note_outcome(struct carrier *c, const struct carry *carry, int rc, b
 	c->note.flags = (rc < 0 ? matters : carry->obstacle.code != 0) ? NOTE_BLOCKS : 0;
 }
 
-static int follow(struct carrier *c)
+/* Applies the other site's newest configuration backup and commits the outcome, unless that backup is already
+ * applied. */
+static int sync_configuration(struct carrier *c)
 {
 	struct carry carry = {.rebuild.task = &c->task, .plan = &c->plan};
 	struct repository_point point = {0};
@@ -190,7 +205,7 @@ static int follow(struct carrier *c)
 		rc = read_configuration(c, &point, &carry);
 	text_fit(c->point, sizeof c->point, rc == 0 && !carry.has_failed ? point.id : "");
 	note_outcome(c, &carry, rc, point.id[0]);
-	rc = c->task.control.cancel ? -ECANCELED : site_commit_found(&c->task, conclude_cb, &carry);
+	rc = c->task.control.cancel ? -ECANCELED : site_commit_found(&c->task, record_run_cb, &carry);
 	survey_close(&carry.rebuild);
 	buf_free(&carry.notes);
 	return rc;
@@ -202,6 +217,7 @@ static int end_cb(struct task *t KEDGE_UNUSED, void *arg)
 	return 0;
 }
 
+/* Runs the watcher's task: one run per interval of the plan, or earlier when `is_due` is set. */
 static void run(struct task *t)
 {
 	struct carrier *c = CONTAINER_OF(t, struct carrier, task);
@@ -209,24 +225,25 @@ static void run(struct task *t)
 	while (!t->control.cancel) {
 		usec_t next;
 
-		if (task_call(t, begin_cb, c) == CALL_YES && (follow(c) < 0 || (!c->serves_job && names_follow(t) < 0)))
+		if (task_call(t, begin_cb, c) == CALL_YES &&
+		    (sync_configuration(c) < 0 || (!c->serves_job && names_follow(t) < 0)))
 			c->point[0] = '\0';
 		if (task_call(t, end_cb, c) < 0)
 			return;
 		for (next = clock_boottime() + c->plan.interval; !c->is_due && clock_boottime() < next;)
-			if (task_sleep(t, NAP) < 0)
+			if (task_sleep(t, SLEEP_STEP) < 0)
 				return;
 	}
 }
 
-/* ---- on the loop ---- */
+/* ---- starting the watchers, and their interface for jobs ---- */
 
 bool carriers_manage(const struct task *t)
 {
 	return t->run == run;
 }
 
-static struct carrier *find(const struct backups *b, const char *plan)
+static struct carrier *find_watcher(const struct backups *b, const char *plan)
 {
 	for (struct task *t = b->tasks; t; t = t->next)
 		if (carriers_manage(t) && strcmp(t->job.object, plan) == 0)
@@ -252,7 +269,7 @@ void carriers_step(struct backups *b)
 		    (n == 0 || !store_resource(b->config.store, SITE_PLAN_KIND, t->job.object, &row)))
 			t->control.cancel = true;
 	for (size_t i = 0; i < n && store_resource(b->config.store, SITE_PLAN_KIND, plans[i], &row); i++) {
-		struct carrier *c = find(b, plans[i]);
+		struct carrier *c = find_watcher(b, plans[i]);
 
 		if (!c) {
 			c = xcalloc(1, sizeof *c);
@@ -266,9 +283,11 @@ void carriers_step(struct backups *b)
 	}
 }
 
+/* Returns CALL_AGAIN until the watcher of the job's plan is idle. If the bool at @arg is set, it first requests one
+ * more run. */
 static int await_cb(struct task *t, void *arg)
 {
-	struct carrier *c = find(t->backups, t->job.object);
+	struct carrier *c = find_watcher(t->backups, t->job.object);
 	bool *is_needed = arg;
 
 	if (t->control.cancel)
@@ -280,7 +299,7 @@ static int await_cb(struct task *t, void *arg)
 		return -EREMOTE;
 	if (!c)
 		return CALL_AGAIN;
-	if (c->is_busy && !c->serves_job) /* it may be waiting for a target that is lost */
+	if (c->is_busy && !c->serves_job) /* cancel the run, which may be waiting for a lost target */
 		c->task.control.cancel = true;
 	if (c->task.control.cancel)
 		return CALL_AGAIN;
@@ -295,6 +314,7 @@ int carriers_await(struct task *t, bool is_needed)
 	return task_call(t, await_cb, &is_needed);
 }
 
+/* Turns each blocking note of the job's plan into an error or a warning, as described for config_watch_check(). */
 static int check_cb(struct task *t, void *is_strict)
 {
 	struct store *store = t->backups->config.store;
@@ -319,13 +339,15 @@ int carriers_check(struct task *t, bool is_strict)
 	return task_call(t, check_cb, &is_strict);
 }
 
+/* The repository of this site's configuration, and the time at which a job began to wait for its backup. */
 struct publication {
 	struct repository_key key;
 	usec_t began;
 };
 
-/* The policy follows each change within seconds. */
-static int published_cb(struct task *t, void *arg)
+/* Returns CALL_AGAIN until the current configuration is backed up. The backup policy does that within seconds of each
+ * change. */
+static int await_backup_cb(struct task *t, void *arg)
 {
 	const struct backup_plan *plan = &t->backups->plan;
 	struct publication *p = arg;
@@ -336,7 +358,7 @@ static int published_cb(struct task *t, void *arg)
 	if (store_level(t->backups->config.store) < FEATURE_SITE_NOTES || !backup_plan_duty(plan, &p->key) ||
 	    row->newest >= plan->configured || row->newest >= p->began)
 		return 0;
-	if (row->failures == 0 && backup_age(p->began, clock_cluster()) < PUBLISH_WAIT)
+	if (row->failures == 0 && backup_age(p->began, clock_cluster()) < BACKUP_WAIT)
 		return CALL_AGAIN;
 	return err_set(&t->error, -EINVAL,
 		       "the configuration is not backed up; run `kedge backup run site:configuration`");
@@ -345,6 +367,6 @@ static int published_cb(struct task *t, void *arg)
 int carriers_publish(struct task *t, const char *target)
 {
 	return task_call(
-		t, published_cb,
+		t, await_backup_cb,
 		&(struct publication){repository_key(target, subject_of_configuration().key.uuid), clock_cluster()});
 }

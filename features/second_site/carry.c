@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Keeps copies of the objects that the standbys of a plan need (S12). It walks the other site's configuration as a
- * rebuild does, but translates each object, and also updates it. */
+ * Copies the objects that the standbys of a plan need from the other site's configuration (S12).
+ *
+ * Like a rebuild, it visits each VM's dependencies first, and then the VM sets and load balancers that serve the VMs.
+ * Unlike a rebuild, it adapts each object to this site (translate.c), and updates objects that exist. An object that a
+ * plan has created is a *copy*; it follows its original until it is edited here. Each object's note records its origin
+ * and any problem. */
 #include "features/second_site/internal.h"
 #include "features/second_site/objects.h"
 
@@ -8,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One object on its way to this site. */
+/* The state for copying one object to this site. */
 struct copy {
 	struct carry *carry;
 	const struct rebuild_item *item;
@@ -17,27 +21,31 @@ struct copy {
 	char project[NAME_BYTES_MAX];
 	struct buf spec;
 	bool is_due;
-	bool is_foreign;  /* it is a copy from another peer */
-	bool is_replaced; /* a field differs that cannot be changed */
+	bool is_foreign;  /* the local object is a copy from a different peer */
+	bool is_replaced; /* an immutable field differs, so the object must be recreated */
 };
 
-static bool acts(const struct rebuild_item *item)
+/* Returns true for a load balancer or a VM set. These objects act on their own, so their copies begin dormant (S13). */
+static bool is_balancer_or_set(const struct rebuild_item *item)
 {
 	return survey_is(item, REBUILD_BALANCER) || survey_is(item, BACKUP_SET_KIND);
 }
 
+/* Returns true if @item is an image or a boot file. */
 static bool is_file(const struct rebuild_item *item)
 {
 	return item->stage == STAGE_IMAGES || item->stage == STAGE_ON_DEMAND;
 }
 
-/* ---- deciding ---- */
+/* ---- deciding whether to write an object ---- */
 
 static bool is_equal(const struct buf *a, struct message_bin b)
 {
 	return a->len == b.n && (b.n == 0 || memcmp(a->data, b.p, b.n) == 0);
 }
 
+/* Returns true if the specs @a and @b of the kind @k differ. Sets @ret_is_replaced if an immutable field of a load
+ * balancer differs. */
 static bool specs_differ(const struct kind *k, const struct msgpack_object *a, const struct msgpack_object *b,
 			 bool *ret_is_replaced)
 {
@@ -64,21 +72,23 @@ static bool specs_differ(const struct kind *k, const struct msgpack_object *a, c
 	return differ;
 }
 
-/* A copy follows its original. An original follows its copy only from a handover until it is used or changed here. */
+/* Returns true if the other site's @item may overwrite the local object with @note. A copy follows its original until
+ * it is edited here. An original follows its copy only after a handover, and until it is used or edited here (S12). */
 static bool may_overwrite(const struct carry *c, const struct rebuild_item *item, const struct site_note *note)
 {
 	const struct backups_config *config = &c->rebuild.task->backups->config;
 
 	if (note->flags & NOTE_EDITED || site_has_other_peer(config->store, note->plan, c->plan->peer))
 		return false;
-	if (survey_is(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* it would replace its members */
+	if (survey_is(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* it would replace running VMs */
 		return false;
 	if (!unpack_key(item->object, "is_copy") || survey_is(item, "network") || survey_is(item, PROJECT_KIND))
 		return note->flags & NOTE_COPY;
 	return note->flags & (NOTE_COPY | NOTE_LENT) && !dormant_is_in_use(config, &item->key);
 }
 
-/* Whether this site's own load balancer or set would not serve the members. */
+/* Returns true if this site's load balancer or VM set, with the spec @own, would not serve the plan's VMs as the other
+ * site's spec @other does. */
 static bool is_unrelated(const struct copy *copy, const struct msgpack_object *own, const struct msgpack_object *other)
 {
 	if (strcmp(copy->row.project, copy->project) != 0)
@@ -92,13 +102,16 @@ static bool is_unrelated(const struct copy *copy, const struct msgpack_object *o
 	return false;
 }
 
-static void block(struct copy *copy, const char *problem)
+/* Records in the object's note a @problem that would make a failover incomplete. */
+static void set_blocking_problem(struct copy *copy, const char *problem)
 {
 	copy->note.flags |= NOTE_BLOCKS;
 	text_fit(copy->note.problem, sizeof copy->note.problem, problem);
 }
 
-/* Networks and projects are expected to differ between the sites. The write-only part of a set has its version. */
+/* Compares the existing local object, with the spec @own, with the other site's. Sets copy->is_due if it must be
+ * overwritten, or records a problem if it differs and must stay. Networks and projects are expected to differ between
+ * the sites. The secret part is compared too: it holds a secret's value, or a VM set's version. */
 static void compare(struct store *store, struct copy *copy, const struct msgpack_object *own)
 {
 	const struct rebuild_item *item = copy->item;
@@ -111,19 +124,21 @@ static void compare(struct store *store, struct copy *copy, const struct msgpack
 	has_other_value = !is_equal(&secret, survey_part(item, "secret"));
 	if (may_overwrite(copy->carry, item, &copy->note) && !unpack_key(own, "vault"))
 		copy->is_due = differs || has_other_value;
-	else if (copy->is_foreign && (acts(item) || has_other_value))
-		block(copy, "another plan has it from another site; rename it at one of them");
-	else if (acts(item) &&
+	else if (copy->is_foreign && (is_balancer_or_set(item) || has_other_value))
+		set_blocking_problem(copy, "another plan has it from another site; rename it at one of them");
+	else if (is_balancer_or_set(item) &&
 		 (is_unrelated(copy, own, u.root) || (has_other_value && copy->note.flags & NOTE_DORMANT)))
-		block(copy,
-		      "belongs to this site, and does not fit the plan's VMs; delete it, or rename the other site's");
-	else if (acts(item) ? differs : has_other_value)
+		set_blocking_problem(
+			copy,
+			"belongs to this site, and does not fit the plan's VMs; delete it, or rename the other site's");
+	else if (is_balancer_or_set(item) ? differs : has_other_value)
 		text_fit(copy->note.problem, sizeof copy->note.problem,
 			 "belongs to this site, and differs from the other site's; a failover uses it as it is");
 	unpack_free(&u);
 	buf_free(&secret);
 }
 
+/* Translates the spec for the struct copy @arg, and sets its `is_due` if the object must be created or overwritten. */
 static int decide_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -151,8 +166,9 @@ static int decide_cb(struct task *t, void *arg)
 	return rc;
 }
 
-/* ---- writing ---- */
+/* ---- writing an object ---- */
 
+/* Packs the object as an array of one document, for objects_apply(). */
 static void pack_documents(const struct copy *copy, struct pack *p)
 {
 	struct unpack spec, secret = {0};
@@ -163,7 +179,7 @@ static void pack_documents(const struct copy *copy, struct pack *p)
 	pack_kv_str(p, "name", copy->item->key.name);
 	definition_copy(kind_open(&spec, &copy->spec), " kind name ", p);
 	definition_copy_key(survey_open_part(copy->item, "secret", &secret), "value", p);
-	if (survey_is(copy->item, "network")) /* whose document changes only the fields that it names */
+	if (survey_is(copy->item, "network")) /* applying a network changes only the fields that are named */
 		note_reset_missing(&network_kind, spec.root, p);
 	pack_end(p);
 	pack_end(p);
@@ -171,6 +187,7 @@ static void pack_documents(const struct copy *copy, struct pack *p)
 	unpack_free(&secret);
 }
 
+/* Appends the precondition that the object @key still has @revision, which is 0 if it must not exist. */
 static void add_expectation(const struct resource_key *key, uint64_t revision, struct buf *ret)
 {
 	message_encode(&command_resource_expect_type, &(struct command_resource_expect){*key, revision}, ret);
@@ -189,7 +206,8 @@ static int delete_copy(struct task *t, struct copy *copy)
 	return rc;
 }
 
-/* A set keeps its stored form, and so the version by which it knows its members to be current. */
+/* Creates or overwrites the local object, together with its note. A VM set is written in its stored form instead of
+ * being applied. That preserves its version, by which the set recognizes its VMs as up to date. */
 static int write_copy(struct task *t, struct copy *copy)
 {
 	struct buf commands = {0}, packed = {0};
@@ -197,7 +215,7 @@ static int write_copy(struct task *t, struct copy *copy)
 	int rc;
 
 	if (!copy->row.revision) {
-		note.flags = NOTE_COPY | (acts(copy->item) ? NOTE_DORMANT : 0);
+		note.flags = NOTE_COPY | (is_balancer_or_set(copy->item) ? NOTE_DORMANT : 0);
 		memcpy(note.plan, copy->carry->plan->name, sizeof note.plan);
 	}
 	if (copy->is_replaced && delete_copy(t, copy) < 0)
@@ -220,7 +238,8 @@ static int write_copy(struct task *t, struct copy *copy)
 	return rc;
 }
 
-/* A set that scales by itself continues at the size that it had. */
+/* Appends the command that gives a dormant VM set the size that it has at the other site. An autoscaling set then
+ * continues at that size after a failover. */
 static void follow_size(struct store *store, const struct rebuild_item *item, struct buf *ret)
 {
 	struct vm_set_status status;
@@ -240,7 +259,8 @@ static void follow_size(struct store *store, const struct rebuild_item *item, st
 	buf_free(&packed);
 }
 
-/* The object may have been edited or replaced meanwhile, and the note must not hide that. */
+/* Appends to t->effect the update of the object's note. The note's flags are read again, because the object may have
+ * been edited or replaced meanwhile. If another plan owns the note, a blocking problem goes to `obstacle` instead. */
 static int record_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -265,6 +285,7 @@ static int record_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Fetches the images and boot files that the VM set @set needs to create VMs. */
 static int fetch_files(struct rebuild *r, const struct rebuild_item *set)
 {
 	struct resource_key key;
@@ -282,6 +303,7 @@ static int fetch_files(struct rebuild *r, const struct rebuild_item *set)
 	return 0;
 }
 
+/* Restores the image or boot file @item from the other site's backups. */
 static int fetch_file(struct rebuild *r, struct rebuild_item *item)
 {
 	int rc = survey_look_at(r, item, r->request.source.key.target);
@@ -291,7 +313,9 @@ static int fetch_file(struct rebuild *r, struct rebuild_item *item)
 	return rc < 0 ? rc : objects_restore_one(r, item);
 }
 
-static int carry_one(struct rebuild *r, struct rebuild_item *item)
+/* Copies one object or file to this site, and records the outcome in the object's note. objects_restore() calls it
+ * after the object's dependencies. VMs are skipped, because sync passes define them. */
+static int sync_object(struct rebuild *r, struct rebuild_item *item)
 {
 	struct copy copy = {CONTAINER_OF(r, struct carry, rebuild), item, .project = PROJECT_DEFAULT};
 	struct task *t = r->task;
@@ -306,25 +330,26 @@ static int carry_one(struct rebuild *r, struct rebuild_item *item)
 	if (rc == 0 && survey_is(item, BACKUP_SET_KIND))
 		rc = fetch_files(r, item);
 	if (rc < 0)
-		block(&copy, t->error.text);
+		set_blocking_problem(&copy, t->error.text);
 	if (t->control.cancel || site_commit_found(t, record_cb, &copy) < 0 || rc < 0)
 		copy.carry->has_failed = true;
 	buf_free(&copy.spec);
 	return rc;
 }
 
-/* ---- all objects ---- */
+/* ---- visiting all objects ---- */
 
-/* Nothing that gives access to this cluster is carried, whatever refers to it. */
+/* Marks the items of the other site's configuration that may be copied. Nothing that gives access to this cluster is
+ * ever copied, even if a VM refers to it. */
 static int admit_cb(struct task *t, void *arg)
 {
 	const struct carry *c = arg;
 
 	for (struct rebuild_item *item = c->rebuild.items; item < c->rebuild.items + c->rebuild.n_items; item++) {
-		bool is_carried = acts(item) || survey_is(item, "vm") || survey_is(item, "secret") ||
+		bool is_carried = is_balancer_or_set(item) || survey_is(item, "vm") || survey_is(item, "secret") ||
 				  survey_is(item, PROJECT_KIND);
 
-		if (survey_is(item, "network")) /* each site has its own lan */
+		if (survey_is(item, "network")) /* skip `lan`, which each site has, and mapped networks */
 			is_carried = strcmp(item->key.name, "lan") != 0 &&
 				     strcmp(recovery_plan_mapping(c->plan, item->key.name).to, item->key.name) == 0;
 		if (is_file(item))
@@ -334,8 +359,8 @@ static int admit_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Whether the VM or its set moves with the plan. */
-static bool moves(const struct rebuild *r, const struct rebuild_item *vm)
+/* Returns true if @vm or its VM set moves between the sites with the plan. */
+static bool moves_with_plan(const struct rebuild *r, const struct rebuild_item *vm)
 {
 	const struct rebuild_item *set = NULL;
 	char name[NAME_BYTES_MAX];
@@ -345,25 +370,28 @@ static bool moves(const struct rebuild *r, const struct rebuild_item *vm)
 	return vm->is_visited || (set && set->is_visited);
 }
 
-static void carry_kind(struct carry *c, const char *kind)
+/* Copies the objects of @kind, VM sets or load balancers, that serve the plan's VMs or that the plan names. */
+static void sync_kind(struct carry *c, const char *kind)
 {
 	struct rebuild *r = &c->rebuild;
 
 	for (struct rebuild_item *item = r->items; item < r->items + r->n_items; item++)
 		if (survey_is(item, kind) &&
-		    (survey_serves(r, item, moves) ||
+		    (survey_serves(r, item, moves_with_plan) ||
 		     (survey_is(item, BACKUP_SET_KIND) && recovery_plan_has_set(c->plan, item->key.name))))
 			objects_restore(r, item);
 }
 
-/* A network describes this site's wiring, so only its project follows its copy. */
+/* Returns true if the local object may move to the project that @item has at the other site. An unused original network
+ * may move too, although its copy never overwrites it: its spec describes this site's wiring. */
 static bool may_move(const struct carry *c, const struct rebuild_item *item, const struct site_note *note)
 {
 	return may_overwrite(c, item, note) || (survey_is(item, "network") && unpack_key(item->object, "is_copy") &&
 						!dormant_is_in_use(&c->rebuild.task->backups->config, &item->key));
 }
 
-/* A standby changes only together with its row (S1). */
+/* Appends the commands that remove all NICs of the standby @vm. They include a new version of its row, because the
+ * store refuses any other change of a standby (S1). */
 static void disconnect(struct store *store, const char *vm, struct buf *ret)
 {
 	struct command_spec command = {.kind = "vm"};
@@ -387,7 +415,7 @@ static void disconnect(struct store *store, const char *vm, struct buf *ret)
 	buf_free(&spec);
 }
 
-/* Is @vm the standby of a VM that the other site has deleted? */
+/* Returns true if @vm is the standby of a VM that the other site has deleted. */
 static bool is_orphan(struct store *store, const struct carry *c, const char *vm)
 {
 	char plan[NAME_BYTES_MAX];
@@ -403,7 +431,9 @@ static bool is_orphan(struct store *store, const struct carry *c, const char *vm
 	return true;
 }
 
-/* Their data stays in its project, so they would keep their networks there too. @done has the VMs of this entry. */
+/* Removes the NICs of the standbys in @network whose VMs the other site has deleted. These standbys stay in their
+ * project, and would keep the network from moving to another. @done collects the VMs that this log entry already
+ * changes. */
 static void disconnect_orphans(struct task *t, const struct carry *c, const char *network, struct buf *done)
 {
 	struct resource_key *users = xcalloc(VMS_MAX, sizeof *users);
@@ -421,7 +451,8 @@ static void disconnect_orphans(struct task *t, const struct carry *c, const char
 	free(users);
 }
 
-/* VMs and what they use can change their project only together. */
+/* Appends to t->effect the commands that move standbys and objects to the projects that they have at the other site.
+ * All moves form one log entry, because a VM and the objects that it uses can only move together. */
 static int find_moves_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -452,7 +483,8 @@ static int find_moves_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Secrets and projects stay, because earlier points need them. */
+/* Returns true if the object of @note is an unedited, unused copy that may be deleted. Secrets and projects are never
+ * deleted, because earlier backups need them. */
 static bool may_delete(const struct carry *c, const struct site_note *note)
 {
 	struct store *store = c->rebuild.task->backups->config.store;
@@ -468,12 +500,15 @@ static bool may_delete(const struct carry *c, const struct site_note *note)
 	return note->flags & NOTE_DORMANT && store_resource_owned(store, &key, "vm", member, 1) == 0;
 }
 
-/* Before the objects are carried, that is what the other site has deleted, whose addresses others may have now. */
+/* Appends to t->effect the commands that delete the copies and notes which the plan no longer needs. Before the objects
+ * are copied, this covers only those that the other site has deleted, whose addresses other objects may now need.
+ * Afterwards, it covers all objects that were not visited. */
 static int find_unneeded_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	const struct carry *c = arg;
 
+	CHECK(c->n_followed > 0); /* S12: without a followed VM, every copy would seem unneeded */
 	for (struct site_note note = {0}; store_site_note_next(store, "", &note);) {
 		const struct resource_key key = resource_key(note.topic, note.subject);
 		const struct rebuild_item *item = survey_find(&c->rebuild, key);
@@ -506,12 +541,12 @@ int carry_objects(struct carry *c)
 
 	if (rc < 0 || c->n_followed == 0)
 		return rc;
-	r->restore = carry_one;
+	r->restore = sync_object;
 	c->has_failed = site_commit_found(r->task, find_unneeded_cb, c) < 0;
 	for (size_t i = 0; i < c->n_followed; i++)
 		objects_restore(r, c->followed[i]);
-	carry_kind(c, BACKUP_SET_KIND);
-	carry_kind(c, REBUILD_BALANCER);
+	sync_kind(c, BACKUP_SET_KIND);
+	sync_kind(c, REBUILD_BALANCER);
 	if (r->task->control.cancel)
 		return task_cancelled(r->task);
 	c->has_failed |= site_commit_found(r->task, find_moves_cb, c) < 0;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Keeps the leader's channels running, and passes their heartbeats to and from kedge-backup. */
+ * Keeps the leader's tasks for heartbeats running, and passes the heartbeats to and from kedge-backup, which accesses
+ * the target. */
 #include "features/second_site/channel.h"
 
 #include "base/backoff.h"
@@ -11,10 +12,10 @@
 #include <unistd.h>
 
 #define SLEEP_STEP    (20 * USEC_PER_MS)
-#define SLEEP_STEPS   100                /* per period, if that is long */
-#define KEPT_OPEN_MAX (5 * USEC_PER_SEC) /* a process that waits keeps a mounted target busy */
+#define SLEEP_STEPS   100                /* a long sleep checks for cancellation this often per period */
+#define KEPT_OPEN_MAX (5 * USEC_PER_SEC) /* kedge-backup exits before a longer sleep: it keeps a mount busy */
 
-/* ---- on the loop ---- */
+/* ---- functions that run on the event loop ---- */
 
 bool channels_manage(const struct task *t)
 {
@@ -30,7 +31,7 @@ struct channel *channel_find(const struct backups *b, task_run run, const char *
 	return NULL;
 }
 
-/* 0: no plan needs the channel. */
+/* Returns the shortest heartbeat period of the plans with @target and @peer, or 0 if there is no such plan. */
 static usec_t period_of(const struct site_plans *plans, const char *target, const char *peer)
 {
 	usec_t shortest = 0;
@@ -46,7 +47,8 @@ static usec_t period_of(const struct site_plans *plans, const char *target, cons
 	return shortest < HEARTBEAT_PERIOD_MAX ? shortest : HEARTBEAT_PERIOD_MAX;
 }
 
-/* 0: this node has no channels on it. */
+/* Returns the revision of @target, or 0 if this node must run no channels for it: the node is not the leader, the
+ * cluster feature level is too low, or the target is gone. */
 static uint64_t revision_of(const struct backups *b, const char *target)
 {
 	struct store_resource row;
@@ -57,8 +59,9 @@ static uint64_t revision_of(const struct backups *b, const char *target)
 		       : 0;
 }
 
-static void start(struct backups *b, const struct site_plans *plans, const struct recovery_plan_spec *plan,
-		  task_run run)
+/* Starts the channel that runs @run for the target and peer of @plan, unless it exists or must not run here. */
+static void start_channel(struct backups *b, const struct site_plans *plans, const struct recovery_plan_spec *plan,
+			  task_run run)
 {
 	usec_t period = period_of(plans, plan->target, plan->peer);
 	struct channel *c;
@@ -87,8 +90,8 @@ void channels_step(struct backups *b, const struct site_plans *plans)
 			t->control.cancel = true;
 	}
 	for (size_t i = 0; i < plans->n; i++) {
-		start(b, plans, &plans->v[i], channel_write);
-		start(b, plans, &plans->v[i], channel_read);
+		start_channel(b, plans, &plans->v[i], channel_write);
+		start_channel(b, plans, &plans->v[i], channel_read);
 	}
 }
 
@@ -102,7 +105,8 @@ const char *channel_identity(const struct site_vm *row)
 	return row->identity[0] ? row->identity : row->uuid;
 }
 
-static int note_cb(struct task *t, void *has_failed)
+/* Records the task's error in the channel if @has_failed is not NULL, and otherwise clears the recorded error. */
+static int record_error_cb(struct task *t, void *has_failed)
 {
 	struct channel *c = CONTAINER_OF(t, struct channel, task);
 
@@ -112,7 +116,7 @@ static int note_cb(struct task *t, void *has_failed)
 	return 0;
 }
 
-/* ---- in the task's thread ---- */
+/* ---- functions that run in the task's thread ---- */
 
 static void close_process(struct channel *c)
 {
@@ -122,6 +126,8 @@ static void close_process(struct channel *c)
 	c->file = -1;
 }
 
+/* Starts kedge-backup on the channel's directory, and passes it the memory file through which heartbeats are
+ * exchanged. */
 static int open_process(struct channel *c)
 {
 	const char *own = c->task.backups->config.cluster;
@@ -142,6 +148,7 @@ static int open_process(struct channel *c)
 	return rc < 0 ? rc : operation_send(&c->op, &repository_file_type, &(struct repository_file){0}, c->file);
 }
 
+/* Encodes c->heartbeat into the memory file, and stores its size in @ret_bytes. */
 static int store_content(struct channel *c, uint64_t *ret_bytes)
 {
 	struct buf content = {0};
@@ -154,6 +161,8 @@ static int store_content(struct channel *c, uint64_t *ret_bytes)
 	return is_stored ? 0 : err_set(&c->task.error, -EAGAIN, "it does not fit into memory");
 }
 
+/* Parses the first @bytes of the memory file into c->heartbeat. Returns -EINVAL unless they are a valid heartbeat from
+ * the peer to this cluster. */
 static int load_content(struct channel *c, uint64_t bytes)
 {
 	const struct heartbeat_header *header = &c->heartbeat.header;
@@ -181,7 +190,7 @@ int channel_step(struct channel *c, uint32_t action, uint64_t number)
 	if (rc == 0 && (step.is_found || action == HEARTBEAT_PUT))
 		c->number = step.delta.number;
 	if (rc == 0 && c->failing_since)
-		rc = task_call(&c->task, note_cb, NULL);
+		rc = task_call(&c->task, record_error_cb, NULL);
 	return rc < 0 ? rc : step.is_found;
 }
 
@@ -203,7 +212,7 @@ static int note_failure(struct task *t)
 {
 	(void)err_wrap(&t->error, -EAGAIN, "%s",
 		       t->run == channel_read ? "read the other site's heartbeat" : "write a heartbeat");
-	return task_call(t, note_cb, t);
+	return task_call(t, record_error_cb, t);
 }
 
 void channel_run(struct task *t, int (*attempt)(struct channel *c))

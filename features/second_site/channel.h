@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A *channel* carries heartbeats in one direction, for all plans with the same target and peer
- * (docs/internals/sites.md, H1). Each is a task of the leader. The conventions are those of features/backup/internal.h.
- */
+ * A *channel* writes or reads the heartbeats between this site and one peer, for all recovery plans with the same
+ * target and peer (docs/internals/sites.md, H1). Each channel is a task on the leader, and has one direction. The
+ * conventions are those of features/backup/internal.h. */
 #ifndef KEDGE_BACKUP_SITE_CHANNEL_H
 #define KEDGE_BACKUP_SITE_CHANNEL_H
 
@@ -10,18 +10,21 @@
 #include "features/second_site/heartbeat.h"
 
 struct channel {
-	struct task task; /* first, because task_free() frees the channel */
+	struct task task; /* must be first: task_free() frees the whole channel */
 	char peer[CLUSTER_ID_BYTES];
 	uint64_t target_revision;
 	usec_t period, started;
 
-	const struct site_plans *plans; /* these are the loop's */
+	/* Only the event loop uses these fields. */
+	const struct site_plans *plans;
 	char error[BACKUP_TEXT_BYTES_MAX];
 	usec_t failing_since;
 
-	_Atomic usec_t prompt; /* of a writer: the period of a heartbeat that it has not answered yet */
+	/* In a writer: the period of a peer's heartbeat that still needs an answer, or 0. The reader sets it. */
+	_Atomic usec_t prompt;
 
-	struct operation op; /* these are the thread's */
+	/* Only the task's thread uses these fields. */
+	struct operation op;
 	int file;
 	struct heartbeat heartbeat;
 	uint64_t number;
@@ -29,23 +32,28 @@ struct channel {
 
 /* ---- channel.c ---- */
 
-/* [loop] The channel that @run serves, or NULL. */
+/* [loop] Returns the channel for @target and @peer whose task runs @run (channel_read or channel_write), or NULL. */
 struct channel *channel_find(const struct backups *b, task_run run, const char *target, const char *peer);
-/* [loop] -ECANCELED: this node no longer leads. */
+/* [loop] Returns -ECANCELED if the channel was cancelled or this node is no longer the leader, and otherwise 0. */
 int channel_check(struct channel *c) KEDGE_MUST_CHECK;
-/* Perform an enum repository_action for c->heartbeat. c->number becomes that of one that was written or found. Returns
- * the step's `is_found`, or an error. */
+/* Has kedge-backup perform @action, an enum repository_action, on the heartbeat with @number. A write sends
+ * c->heartbeat, and a read replaces it; both store the heartbeat's number in c->number. Returns the `is_found` of the
+ * answer (0 or 1), or an error. */
 int channel_step(struct channel *c, uint32_t action, uint64_t number) KEDGE_MUST_CHECK;
-/* Sleep until the boot time @end, or until @is_interrupted, which may be NULL, is not 0. */
+/* Sleeps until the boot time @end, or until *@is_interrupted is not 0. That pointer may be NULL. Returns 0, or
+ * -ECANCELED if the task is cancelled. */
 int channel_sleep(struct channel *c, usec_t end, const _Atomic usec_t *is_interrupted);
-/* Repeat @attempt until the task is cancelled. It returns an error, or whether it has made progress. */
+/* Calls @attempt repeatedly until the task is cancelled. @attempt returns 1 if it has made progress; after 0 or an
+ * error, the next call is delayed with a back-off. */
 void channel_run(struct task *t, int (*attempt)(struct channel *c));
-/* [any] What both sites call the member of @row. */
+/* [any] Returns the ID by which both sites identify the member of @row. */
 const char *channel_identity(const struct site_vm *row);
 
-/* ---- channel_reader.c, channel_writer.c: the `run` of their tasks ---- */
+/* ---- channel_reader.c, channel_writer.c ---- */
 
+/* Runs the task that reads the other site's heartbeats and commits their reports. */
 void channel_read(struct task *t);
+/* Runs the task that writes this site's heartbeats. */
 void channel_write(struct task *t);
 
 #endif

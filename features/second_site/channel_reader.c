@@ -1,33 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads the other site's heartbeats, and commits their reports.
  *
- * A read costs the same whether or not it finds one, so the reader learns when they appear: it asks a little earlier
- * after each success, and later after a miss. */
+ * A read of the target costs the same whether or not it finds a heartbeat. The reader therefore learns when heartbeats
+ * appear: it reads a little earlier after each success, and later after a miss. */
 #include "features/second_site/channel.h"
 
 #include <string.h>
 
 #define RETRIES_PER_PERIOD  12
-#define CREEP_SHARE         250 /* of the period, for each success in a row */
-#define SHIFT_RETRIES_MAX   2   /* one late heartbeat must not delay the reads of the next ones */
+#define ADVANCE_DIVISOR     250 /* after N successful reads in a row, read N/250 of a period earlier */
+#define SHIFT_RETRIES_MAX   2   /* one late heartbeat delays later reads by at most this many retries */
 #define LOST_PERIODS        2
 #define REPORTS_PER_MAX_AGE 4
 
+/* The commands that commit one heartbeat's reports for the plan with the index @plan. */
 struct batch {
 	struct channel *channel;
 	size_t plan;
 	struct buf commands;
 };
 
-/* Without an RPO, a good report is committed only often enough to show that the other site is there. */
-static bool is_news(const struct recovery_plan_spec *plan, const struct site_reports *known,
-		    const struct site_report *report)
+/* Returns true if @report must be committed. Without an RPO, an unchanged report without a problem is committed only
+ * often enough to show that the other site is alive. */
+static bool must_commit(const struct recovery_plan_spec *plan, const struct site_reports *known,
+			const struct site_report *report)
 {
 	return plan->rpo || report->presence != known->peer.presence || report->problem[0] || known->peer.problem[0] ||
 	       backup_age(known->heard, clock_cluster()) >= plan->max_age / REPORTS_PER_MAX_AGE;
 }
 
-/* CALL_YES: all plans are done. A heartbeat that was never sent withdraws the reports. */
+/* Appends to the struct batch @arg the heartbeat's reports for the members of one plan. Returns CALL_YES after the last
+ * plan. If the header's `sent` is 0, there is no heartbeat, and the stored reports are withdrawn. */
 static int collect_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -54,14 +57,15 @@ static int collect_cb(struct task *t, void *arg)
 		memcpy(command.uuid, row.uuid, sizeof command.uuid);
 		if (header->sent)
 			command.report = heartbeat_find(&c->heartbeat, row.vm, channel_identity(&row));
-		if (is_news(plan, &known, &command.report))
+		if (must_commit(plan, &known, &command.report))
 			message_encode(&command_site_report_type, &command, &batch->commands);
 	}
 	return channel_check(c);
 }
 
-/* The sooner senders and the other site learn of it, the closer is their bound of the lag. */
-static int pass_on_cb(struct task *t, void *arg)
+/* Notifies the heartbeat writer and the delta senders of a new heartbeat. The sooner they and the other site learn of
+ * it, the tighter is their bound on the lag. */
+static int notify_cb(struct task *t, void *arg)
 {
 	const struct channel *c = arg;
 	struct channel *writer = channel_find(t->backups, channel_write, t->spec.source.key.target, c->peer);
@@ -72,7 +76,8 @@ static int pass_on_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static int commit(struct channel *c)
+/* Commits the reports of c->heartbeat, with one log entry per plan. */
+static int commit_reports(struct channel *c)
 {
 	struct batch batch = {.channel = c};
 	int rc = 0;
@@ -83,10 +88,11 @@ static int commit(struct channel *c)
 			rc = task_commit(&c->task, &batch.commands);
 		buf_free(&batch.commands);
 	}
-	return rc < 0 ? rc : task_call(&c->task, pass_on_cb, c);
+	return rc < 0 ? rc : task_call(&c->task, notify_cb, c);
 }
 
-/* Returns whether the next heartbeat has come in time, with the delay of the read that has found it. */
+/* Polls for the next heartbeat from the boot time @due on. Returns 1 if it comes in time, 0 if not, or an error.
+ * @ret_delay is how long after @due the last read was scheduled. */
 static int await_next(struct channel *c, usec_t due, usec_t period, usec_t *ret_delay)
 {
 	int rc = 0;
@@ -101,29 +107,33 @@ static int await_next(struct channel *c, usec_t due, usec_t period, usec_t *ret_
 	return rc;
 }
 
-/* The other site may shorten its period to this site's at any time. */
+/* Returns the period at which to expect heartbeats: the shorter of the two sites' periods. The other site may switch to
+ * this site's period at any time. */
 static usec_t period_of(const struct channel *c)
 {
 	return c->heartbeat.header.period < c->period ? c->heartbeat.header.period : c->period;
 }
 
-static int follow(struct channel *c)
+/* Reads and commits consecutive heartbeats, and adjusts the time of the reads. Returns 1 when a heartbeat fails to
+ * appear, or an error. */
+static int follow_series(struct channel *c)
 {
 	usec_t due = clock_boottime(), shift_max = USEC_INFINITY, delay = 0;
 	unsigned successes = 0;
 	int rc;
 
-	while ((rc = await_next(c, due, period_of(c), &delay)) == 1 && (rc = commit(c)) == 0) {
+	while ((rc = await_next(c, due, period_of(c), &delay)) == 1 && (rc = commit_reports(c)) == 0) {
 		usec_t period = period_of(c);
 
-		successes = delay ? 0 : successes + (successes < CREEP_SHARE / 2);
-		due += period + (delay < shift_max ? delay : shift_max) - successes * period / CREEP_SHARE;
+		successes = delay ? 0 : successes + (successes < ADVANCE_DIVISOR / 2);
+		due += period + (delay < shift_max ? delay : shift_max) - successes * period / ADVANCE_DIVISOR;
 		shift_max = delay ? USEC_INFINITY : SHIFT_RETRIES_MAX * period / RETRIES_PER_PERIOD;
 	}
 	return rc < 0 ? rc : 1;
 }
 
-/* Finds the newest heartbeat, and follows its series if it is new. */
+/* Lists the target for the newest heartbeat. If that is new, commits it and reads its successors. Returns 1 in that
+ * case, 0 if there is no new heartbeat, or an error. */
 static int read_series(struct channel *c)
 {
 	usec_t known = c->heartbeat.header.sent;
@@ -133,8 +143,8 @@ static int read_series(struct channel *c)
 		return is_found < 0 ? is_found : 0;
 	if (!is_found)
 		c->heartbeat.header = (struct heartbeat_header){0};
-	rc = commit(c);
-	return rc < 0 || !is_found ? rc : follow(c);
+	rc = commit_reports(c);
+	return rc < 0 || !is_found ? rc : follow_series(c);
 }
 
 void channel_read(struct task *t)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Composes this site's heartbeats from the rows, and writes each when its content is newest: after the marks of the
- * idle members, or without active members after the other site's heartbeat. */
+ * Builds this site's heartbeats from the members' rows, and writes them to the target.
+ *
+ * Each heartbeat is written when its content is freshest. A site with active members writes just after the idle members
+ * were marked. A site without them writes just after it has read the other site's heartbeat. */
 #include "features/second_site/channel.h"
 #include "features/second_site/health.h"
 #include "features/second_site/lag.h"
@@ -10,7 +12,8 @@
 
 #define ROWS_POLL (15 * USEC_PER_MS)
 
-/* Idle members are marked at the multiples of their period. */
+/* Returns how many heartbeat periods have begun since the member's last mark, or UINT64_MAX without an RPO. Idle
+ * members are marked at each multiple of the period. */
 static uint64_t missed_marks(const struct recovery_plan_spec *plan, const struct site_reports *reports)
 {
 	usec_t period = plan->rpo / HEARTBEATS_PER_RPO;
@@ -18,7 +21,8 @@ static uint64_t missed_marks(const struct recovery_plan_spec *plan, const struct
 	return period ? clock_cluster() / period - reports->marked / period : UINT64_MAX;
 }
 
-/* Its mark is due, or its standby has learned of a delta. */
+/* Returns true if the member's report is about to change: an idle member's mark is due, or a standby has yet to apply a
+ * delta that the other site has announced. */
 static bool is_about_to_advance(struct store *store, const struct recovery_plan_spec *plan, const char *member)
 {
 	struct site_reports reports;
@@ -32,6 +36,8 @@ static bool is_about_to_advance(struct store *store, const struct recovery_plan_
 	       row.deltas.number < reports.peer.progress.number;
 }
 
+/* Returns CALL_YES if the next heartbeat of the channel @arg should wait, because a member's report is about to
+ * change. */
 static int is_early_cb(struct task *t, void *arg)
 {
 	const struct channel *c = arg;
@@ -47,8 +53,9 @@ static int is_early_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static void describe(const struct recovery_plan_spec *plan, const struct site_view *v,
-		     const struct site_reports *reports, struct site_report *ret)
+/* Fills in the role and the replication progress of the member @v for a heartbeat (H2, H3). */
+static void fill_report(const struct recovery_plan_spec *plan, const struct site_view *v,
+			const struct site_reports *reports, struct site_report *ret)
 {
 	const struct site_vm *row = &v->row;
 
@@ -67,6 +74,7 @@ static void describe(const struct recovery_plan_spec *plan, const struct site_vi
 		ret->progress.time = reports->instant;
 }
 
+/* Appends an entry for each member of @plan to the channel's heartbeat. */
 static void add_plan(struct channel *c, const struct recovery_plan_spec *plan)
 {
 	const struct backups *b = c->task.backups;
@@ -82,14 +90,15 @@ static void add_plan(struct channel *c, const struct recovery_plan_spec *plan)
 		site_find_health(b, plan, &v, obstacles.of[i], &health);
 		memcpy(entry.member, v.row.vm, sizeof entry.member);
 		text_fit(entry.identity, sizeof entry.identity, v.exists ? channel_identity(&v.row) : "");
-		describe(plan, &v, &health.reports, &entry.report);
+		fill_report(plan, &v, &health.reports, &entry.report);
 		memcpy(entry.report.problem, health.shared, sizeof entry.report.problem);
 		c->heartbeat.header.has_active |= entry.report.presence == SITE_HAS_ACTIVE;
 		buf_append(&c->heartbeat.entries, &entry, sizeof entry);
 	}
 }
 
-/* It has the plans of all targets, because two targets may be the same storage. */
+/* Builds the next heartbeat of the channel @arg. It covers the peer's plans on all targets, because two targets may be
+ * the same storage. */
 static int compose_cb(struct task *t, void *arg)
 {
 	struct channel *c = arg;
@@ -108,7 +117,8 @@ static int compose_cb(struct task *t, void *arg)
 	return channel_check(c);
 }
 
-/* @composed is the boot time of the last heartbeat. */
+/* Sleeps until the next heartbeat is due, and up to half a period longer for reports that are about to change.
+ * @composed is the boot time at which the last heartbeat was built. */
 static int await_turn(struct channel *c, usec_t composed)
 {
 	const struct heartbeat_header *last = &c->heartbeat.header;
@@ -121,7 +131,7 @@ static int await_turn(struct channel *c, usec_t composed)
 	return rc;
 }
 
-/* Writes a series, until that fails. */
+/* Writes consecutively numbered heartbeats until an error occurs, and deletes those of earlier series (H1). */
 static int write_series(struct channel *c)
 {
 	int rc = 0, is_untidy = 0;

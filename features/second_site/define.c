@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Adapts the other site's definition of a VM to this site: its networks, and the volumes that it already has. */
+ * Builds and commits the definition of a standby. The definition in the other site's backup is adapted to this site's
+ * networks (nics.c) and existing volumes (disks.c), and then sent to the leader with the member's row. */
 #include "features/second_site/define.h"
 
 #include <errno.h>
@@ -16,7 +17,8 @@ bool define_is_sibling(const struct pass *p, const char *vm, struct site_vm *ret
 	       !(store_site_plan_listing(store, "vms", vm, plan) && site_has_other_peer(store, plan, p->plan.peer));
 }
 
-/* A standby follows into another project only if the plan carries that. */
+/* Sets local->is_outdated and local->project, if the other site's configuration has the VM. Without that configuration,
+ * the plan copies no projects, so the standby stays in its current project. */
 static void consult_configuration(struct store *store, struct local *local)
 {
 	const struct pass *p = local->pass;
@@ -31,7 +33,8 @@ static void consult_configuration(struct store *store, struct local *local)
 				 sizeof local->project);
 }
 
-static int local_cb(struct task *t, void *arg)
+/* Loads the standby's current spec and disks, and the cluster's capabilities, into the struct local @arg. */
+static int load_local_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct store_vm *vm = node_find_vm(config->node, t->job.object);
@@ -54,6 +57,7 @@ static int local_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Chooses the standby's addresses and volumes, and prepares the note with the VM's state as of the backup. */
 static int choose_cb(struct task *t, void *arg)
 {
 	struct local *local = arg;
@@ -64,14 +68,15 @@ static int choose_cb(struct task *t, void *arg)
 	return disks_choose(local);
 }
 
-/* ---- the request ---- */
+/* ---- building and sending the site.define request ---- */
 
 static bool is_mac(const char *text)
 {
 	return strlen(text) == strlen("52:54:00:00:00:00") && text[strspn(text, "0123456789abcdef:")] == '\0';
 }
 
-/* Another cluster must not make this one read its nodes' files. */
+/* Returns true if @key, the kernel or the initrd of @vm, is a path on a node instead of an uploaded file. Such a VM is
+ * refused, because another cluster must not make this cluster read files on its nodes. */
 static bool is_node_file(const struct msgpack_object *vm, const char *key, const char *digest_key)
 {
 	char empty[1];
@@ -80,6 +85,7 @@ static bool is_node_file(const struct msgpack_object *vm, const char *key, const
 	       !unpack_is_str(unpack_key(vm, digest_key));
 }
 
+/* Returns -EINVAL unless the document @vm from the backup describes this member and is safe to apply. */
 static int check_document(const struct pass *pass, const struct msgpack_object *vm,
 			  const struct command_restore_begin *identity)
 {
@@ -97,7 +103,8 @@ static int check_document(const struct pass *pass, const struct msgpack_object *
 	return 0;
 }
 
-/* A guest without its NICs would fail its health check. */
+/* Packs the VM's fields with this site's NICs and disks. If a NIC is left out, so is the health check, which the guest
+ * would fail. */
 static void pack_vm(const struct local *local, struct pack *p)
 {
 	bool has_nics = nics_pack(local, p);
@@ -109,6 +116,8 @@ static void pack_vm(const struct local *local, struct pack *p)
 	note_reset_missing(&vm_kind, local->document, p);
 }
 
+/* Packs the VM's fields like pack_vm(). If NICs stay in their networks during a test, it also blocks outbound
+ * traffic. */
 static void adapt_vm(const struct local *local, struct pack *p)
 {
 	struct buf packed = {0};
@@ -125,6 +134,8 @@ static void adapt_vm(const struct local *local, struct pack *p)
 	buf_free(&packed);
 }
 
+/* Chooses volumes and addresses, imports the boot files, and packs the adapted document. Then commits the commands that
+ * free the needed names and addresses. */
 static int adapt(struct local *local, struct pack *p)
 {
 	struct pass *pass = local->pass;
@@ -145,6 +156,8 @@ static int adapt(struct local *local, struct pack *p)
 	return local->before.len ? task_commit(pass->task, &local->before) : 0;
 }
 
+/* Reads the definition in the backup, validates it, and packs its adapted form into @p. @ret and @ret_images get the
+ * VM's identity and images. */
 static int pack_document(struct pass *pass, struct local *local, struct command_restore_begin *ret,
 			 struct buf *ret_images, struct pack *p)
 {
@@ -172,8 +185,9 @@ static int pack_document(struct pass *pass, struct local *local, struct command_
 	return rc;
 }
 
-/* A standby stays in its project if this site's own objects keep it out of the new one. */
-static int request(const struct local *local, const struct buf *documents, const struct buf *put)
+/* Calls site.define, which also moves the standby into local->project. If that project is missing, or this site's own
+ * objects prevent the move, it repeats the call without the move. */
+static int call_site_define(const struct local *local, const struct buf *documents, const struct buf *put)
 {
 	const struct arg *args = ARGS(ARG_BIN("commands", local->commands.data, local->commands.len),
 				      ARG_PACKED("documents", documents), ARG_BIN("put", put->data, put->len));
@@ -185,6 +199,7 @@ static int request(const struct local *local, const struct buf *documents, const
 		       : rc;
 }
 
+/* Builds the standby's document, and commits it together with the row in @put. */
 static int submit(struct pass *pass, struct local *local, struct command_site_put *put)
 {
 	struct buf documents = {0}, images = {0}, encoded = {0};
@@ -207,14 +222,14 @@ static int submit(struct pass *pass, struct local *local, struct command_site_pu
 	pass_prepare(pass, put);
 	site_put_encode(put, &encoded);
 	if (rc == 0)
-		rc = request(local, &documents, &encoded);
+		rc = call_site_define(local, &documents, &encoded);
 	buf_free(&documents);
 	buf_free(&images);
 	buf_free(&encoded);
 	return rc;
 }
 
-/* The store has chosen that of a new volume. */
+/* Copies into @row the UUID that the store has assigned to a new standby volume. */
 static int read_uuid_cb(struct task *t, void *row)
 {
 	struct site_vm stored;
@@ -229,11 +244,13 @@ int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
 	struct local *local = xcalloc(1, sizeof *local);
 	int rc;
 
+	CHECK(p->row.role >= SITE_STANDBY);              /* S1: an active member keeps its own definition */
+	CHECK(is_test == (p->row.role == SITE_TESTING)); /* S7: the role and the test networks are one entry */
 	local->pass = p;
 	local->is_test = is_test;
 	local->is_update = put->locking == SITE_DISKS_LOCK;
 	local->was_active = p->row.snapshot[0] != '\0';
-	rc = task_call(p->task, local_cb, local);
+	rc = task_call(p->task, load_local_cb, local);
 	if (rc == 0)
 		rc = submit(p, local, put);
 	if (rc == 0 && !p->row.uuid[0])

@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Deltas between the points of a recovery plan with an RPO (docs/internals/sites.md, D1 to D7). A *sender* runs on the
- * primary of each active member, and the passes of its standby follow. The conventions are those of
+ * Continuous replication for recovery plans with an RPO (docs/internals/sites.md, D1 to D7). A *delta* has the sectors
+ * written between two marks of a member's disks, and consecutive deltas form a *chain*. A *sender* task on the primary
+ * of each active member uploads them. At the other site, the standby's sync passes apply them.
+ *
+ * The *place* of a restore point is the chain and the number of the last delta before it. The conventions are those of
  * features/backup/internal.h. */
 #ifndef KEDGE_BACKUP_SITE_DELTAS_H
 #define KEDGE_BACKUP_SITE_DELTAS_H
 
 #include "features/backup/internal.h"
 
-#define FILE_DELTAS         "deltas.msgpack" /* in a point: its place among the deltas, as a struct repository_step */
-#define DELTAS_ENDED        UINT32_MAX       /* as its number: no delta of the chain follows the point */
+/* The file in a restore point that records the point's position in the delta chain, as a struct repository_step. */
+#define FILE_DELTAS "deltas.msgpack"
+/* Stored instead of a delta number if no delta of the chain may be applied after the restore point. */
+#define DELTAS_ENDED        UINT32_MAX
 #define DELTAS_PER_RPO      5
 #define DELTAS_PATIENCE_SEC 10
 
@@ -16,55 +21,68 @@ struct pass;
 
 /* ---- channel.c ---- */
 
-/* [loop] Start and cancel the tasks for heartbeats. @plans must outlive them. */
+/* [loop] Starts and cancels the tasks that write and read heartbeats. @plans must outlive these tasks. */
 void channels_step(struct backups *b, const struct site_plans *plans);
-/* [any] */
+/* [any] Returns true if @t writes or reads heartbeats. Only channels_step() starts and cancels such tasks. */
 bool channels_manage(const struct task *t);
 
 /* ---- runner.c ---- */
 
-/* [loop] Whether @t is a pass for which no job waits, while a plan has an RPO. */
+/* [loop] Returns true if @t must leave bandwidth for deltas: @t is a sync pass for which no job waits, and some plan
+ * has an RPO. */
 bool sites_must_share_link(const struct task *t);
 
 /* ---- sender.c ---- */
 
-/* Change the `sending` of the task's member. Zero keeps the @chain, the instant @current or the @error. */
+/* Commits the replication status (`sending`) in the row of the task's member. A @chain or @current of 0, or an @error
+ * of NULL, leaves that field unchanged. */
 int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *error) KEDGE_MUST_CHECK;
 
 /* ---- senders.c ---- */
 
-/* [loop] Start and cancel the senders. */
+/* [loop] Starts a sender for each active member whose primary is this node, and cancels outdated senders. */
 void senders_step(struct backups *b, const struct site_plans *plans);
-/* [loop] Let the senders note the time of a new heartbeat. */
+/* [loop] Tells each sender when a new heartbeat of the other site has arrived. The sender needs that time to bound the
+ * lag (D5). */
 void senders_listen(struct backups *b);
-/* [any] */
+/* [any] Returns true if @t is a sender. Only senders_step() starts and cancels senders. */
 bool senders_manage(const struct task *t);
-/* [loop] Whether a sender needs a new point in this repository. */
+/* [loop] Returns true if the sender for the repository @key needs a new backup, and the back-off has expired. */
 bool senders_want_point(const struct backups *b, const struct repository_key *key);
-/* [loop] The chains before this number have ended; 0: the repository never had any. */
+/* [loop] Returns the number of the oldest delta chain that may still be in use; a prune deletes the earlier chains.
+ * Returns 0 if the repository never had deltas. Call it on the member's primary, where the sender runs. */
 uint64_t senders_first_chain(const struct backups *b, const struct backup_source *source);
-/* [loop] D3: the place of a point whose mark has just been reported. Its chain is 0 if the subject never had one. */
+/* [loop] Stores in @ret the position in the delta chain of the backup that @t is taking (D3). Call it as soon as the
+ * backup's mark is reported: marks are reported in the order in which they were taken. ret->chain is 0 if the VM or
+ * volume never had a chain. */
 void senders_place_point(const struct task *t, struct repository_delta *ret);
-/* [loop] Correct @place for a point that leaves out the disks in @skipped. */
+/* [loop] Sets place->number to DELTAS_ENDED unless the running chain leaves out the same disks as the backup. @skipped
+ * has a bit for each disk that the backup leaves out. */
 void senders_compare_skipped(const struct task *t, uint32_t skipped, struct repository_delta *place);
-/* In a handover, wait briefly for the delta that passes @place. It spares the standby a comparison of its disks. */
+/* In a handover, waits briefly until the first delta after @place is uploaded. With that delta, the standby need not
+ * compare its disks with the final backup. */
 void senders_await(struct task *t, const struct repository_delta *place);
 
-/* ---- follow.c: p->task's source is the other site's repository ---- */
+/* ---- follow.c: the source of p->task must be the other site's repository ---- */
 
-/* Apply the deltas that are there; with @stops_at_point, only until p->newest is passed. -ECANCELED: the pass is
- * out of date. */
+/* Applies the deltas that are already on the target. With @stops_at_point, it stops once the disks are newer than the
+ * backup p->newest. Returns -ECANCELED if the row, its request or the primary has changed meanwhile. */
 int follow_catch_up(struct pass *p, bool stops_at_point) KEDGE_MUST_CHECK;
-/* Apply deltas as they come, until there is a reason to look at the points. The next pass reports any error. */
+/* Applies deltas as they arrive. Returns when a delta is overdue or announces a new backup, which may have a new
+ * definition. After a failed update, it also returns after the plan's interval, so that the update is retried. Errors
+ * are left for the next sync pass to report. */
 void follow_stream(struct pass *p);
-/* The place of p->point. */
+/* Reads the position in the delta chain that the open backup p->point records (D3). */
 void follow_read_place(const struct pass *p, struct repository_delta *ret);
 
 /* ---- update.c ---- */
 
-/* As update_standby(), but disks that have passed p->point stay as they are. */
+/* Calls update_standby(), unless deltas have already brought the disks beyond the backup p->point. In that case, only
+ * the backup's definition is applied (D3). */
 int update_unless_passed(struct pass *p) KEDGE_MUST_CHECK;
-/* D4: write what @op has fetched: the deltas that follow the number @after, up to @delta. */
+/* Writes the deltas that @op has fetched to the standby's disks, and commits the new position (D4). These are the
+ * deltas after the number @after, up to and including @delta. An error of the last update from a backup stays in the
+ * row, because deltas do not correct it. */
 int update_by_deltas(struct pass *p, struct operation *op, uint64_t after,
 		     const struct repository_delta *delta) KEDGE_MUST_CHECK;
 

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Chooses the volumes of a standby (S10). One that a plan has filled is reused if it fits, and otherwise *set aside*:
- * it gets another name, and keeps its data. */
+ * Chooses the volumes for the disks of a standby (S10).
+ *
+ * A disk keeps its current volume if that still fits. Otherwise it reuses a *leftover*, a volume that a standby has
+ * detached and that nothing has used since, or it gets a new volume. If a replicated volume that does not fit has the
+ * needed name, that volume is *set aside*: it is renamed, and keeps its data. */
 #include "base/derive.h"
 #include "features/second_site/define.h"
 #include "store/vms/devices.h"
@@ -22,9 +25,9 @@ bool disks_is_own(struct store *store, const struct site_vm *row, const struct s
 	       store_level(store) >= FEATURE_SITE_NOTES && skipped_volume(store, v);
 }
 
-/* ---- finding ---- */
+/* ---- finding the volume for a disk ---- */
 
-/* The disk's name if the VM owns the volume, else NULL. */
+/* Returns DISK if the volume is named VM.DISK after the VM that it is attached to, and otherwise NULL. */
 static const char *own_name(const struct store_volume *v)
 {
 	size_t n = strlen(v->vm);
@@ -32,6 +35,7 @@ static const char *own_name(const struct store_volume *v)
 	return strncmp(v->name, v->vm, n) == 0 && v->name[n] == '.' ? v->name + n + 1 : NULL;
 }
 
+/* Stores in @ret the default name, VM.DISK, of the volume for @disk. */
 static void name_own_volume(const struct local *local, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX])
 {
 	char name[NAME_BYTES_MAX] = "";
@@ -40,6 +44,7 @@ static void name_own_volume(const struct local *local, const struct msgpack_obje
 	(void)name_of_disk(local->pass->row.vm, name, ret);
 }
 
+/* Returns true if @v was called @name until it was renamed to free that name. */
 static bool is_aside(const struct store_volume *v, const char *name)
 {
 	char aside[NAME_BYTES_MAX];
@@ -48,7 +53,8 @@ static bool is_aside(const struct store_volume *v, const char *name)
 	return strcmp(v->name, aside) == 0;
 }
 
-/* Either site may have an attached volume as the disk attached-POSITION, which is how release 0.6 restored it. */
+/* Returns the standby's current volume for @disk, or NULL. It is found by the name @volume, or else by the disk's name.
+ * Either site may also have an attached volume as the disk attached-POSITION, which is how release 0.6 restored it. */
 static const struct store_volume *find_disk(const struct local *local, const struct msgpack_object *disk,
 					    const char *volume, size_t position)
 {
@@ -76,7 +82,9 @@ static bool is_backed_up(const struct msgpack_object *disk)
 	return backup;
 }
 
-/* A smaller disk is another one, except in an earlier point. No backup has the data of this site's own disk. */
+/* Returns true if the volume @v can hold @disk. A disk that is smaller than @v is a different disk, unless the job has
+ * selected an earlier backup. A volume with this site's own data (S11) fits only while the disk is left out of backups,
+ * because no backup could bring that data back. */
 static bool fits(const struct local *local, const struct store_volume *v, const struct msgpack_object *disk)
 {
 	uint64_t size = 0;
@@ -90,7 +98,8 @@ static bool fits(const struct local *local, const struct store_volume *v, const 
 	return unpack_u64(unpack_key(disk, "size"), &size) && size >= v->size;
 }
 
-/* The first update takes all disks to be blank. */
+/* Returns true if the leftover volume @v may become @disk. A blank standby reuses no volume, because its first update
+ * assumes that all disks contain zeroes. */
 static bool may_reuse(const struct local *local, const struct store_volume *v, const struct msgpack_object *disk)
 {
 	char own[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
@@ -107,9 +116,10 @@ static bool may_reuse(const struct local *local, const struct store_volume *v, c
 	       fits(local, v, disk);
 }
 
-/* ---- names ---- */
+/* ---- freeing the names of volumes ---- */
 
-/* An attached volume keeps its disk's name and serial number. */
+/* Appends to local->before the commands that rename @v to @to. An attached volume keeps its disk's name and serial
+ * number. */
 static void rename_volume(struct local *local, const struct store_volume *v, const char *to)
 {
 	const struct backups_config *config = &local->pass->task->backups->config;
@@ -136,6 +146,7 @@ static void rename_volume(struct local *local, const struct store_volume *v, con
 	}
 }
 
+/* Renames @v to NAME-ID, which frees its name and keeps its data. */
 static void set_aside(struct local *local, const struct store_volume *v)
 {
 	char aside[NAME_BYTES_MAX];
@@ -144,13 +155,15 @@ static void set_aside(struct local *local, const struct store_volume *v)
 	rename_volume(local, v, aside);
 }
 
+/* Returns true if a standby has detached @v, and nothing has used the volume since. */
 static bool is_leftover(const struct local *local, const struct store_volume *v)
 {
 	return !v->vm[0] && !v->deleting &&
 	       store_site_note(store_of(local), NOTE_LEFTOVER, v->id, &(struct site_note){0});
 }
 
-/* It has no note if an earlier release has detached it, or if it was used since. */
+/* Returns true if the role or the name of @v shows that a plan has filled it. Such a volume has no leftover note if an
+ * earlier release has detached it, or if it was used since. */
 static bool was_replicated(const struct local *local, const struct store_volume *v)
 {
 	const struct pass *p = local->pass;
@@ -161,7 +174,9 @@ static bool was_replicated(const struct local *local, const struct store_volume 
 		v->name[n] == '.');
 }
 
-/* The definition is refused if @v is this site's own. Another standby may be about to detach it. */
+/* Renames @v, whose name a new disk needs, if @v only holds replicated data. If @v is this site's own volume, it stays,
+ * and the definition is later refused. Returns -EAGAIN if @v is being deleted, or if another standby may be about to
+ * detach it. */
 static int free_name(struct local *local, const struct store_volume *v)
 {
 	const struct pass *p = local->pass;
@@ -184,6 +199,7 @@ static int free_name(struct local *local, const struct store_volume *v)
 	return 0;
 }
 
+/* Gives the renamed volume @v its original @name again, unless a volume other than a leftover now has that name. */
 static void take_name_back(struct local *local, struct store_volume *v, const char *name)
 {
 	struct store_volume holder;
@@ -197,7 +213,9 @@ static void take_name_back(struct local *local, struct store_volume *v, const ch
 	text_fit(v->name, sizeof v->name, name);
 }
 
-static int choose(struct local *local, const struct msgpack_object *disk, size_t i)
+/* Chooses the volume for @disk, which is the disk number @i, and stores it in local->chosen. If no existing volume
+ * fits, it frees the name for a new one. */
+static int choose_volume(struct local *local, const struct msgpack_object *disk, size_t i)
 {
 	struct store_volume *chosen = &local->chosen[i], holder;
 	const struct store_volume *v;
@@ -221,6 +239,7 @@ static int choose(struct local *local, const struct msgpack_object *disk, size_t
 	return 0;
 }
 
+/* Marks the standby's volume @v as a leftover (S10), unless it was chosen for a disk of the new definition. */
 static void note_if_left(struct local *local, const struct store_volume *v)
 {
 	struct site_note note = {NOTE_LEFTOVER, .flags = (v->disk == 0 || container_is_read_once(v->name)) &&
@@ -247,13 +266,13 @@ int disks_choose(struct local *local)
 		return 0;
 	}
 	for (size_t i = 0; rc == 0 && i < unpack_count(disks); i++)
-		rc = choose(local, unpack_at(disks, i), i);
+		rc = choose_volume(local, unpack_at(disks, i), i);
 	for (size_t i = 0; local->has_notes && i < local->n_disks; i++)
 		note_if_left(local, &local->disks[i]);
 	return rc;
 }
 
-/* ---- the document ---- */
+/* ---- packing the disks of the definition ---- */
 
 int disks_check_encryption(const struct local *local)
 {
@@ -280,14 +299,16 @@ int disks_check_encryption(const struct local *local)
 	return 0;
 }
 
-/* Such a disk follows its source, although by default it would follow the VM's other disks. */
+/* Returns true if @disk needs a new volume and is unencrypted at the other site. The volume must then be declared
+ * unencrypted, because by default it would be encrypted like the VM's other disks. */
 static bool is_new_plain_disk(const struct local *local, const struct store_volume *v,
 			      const struct msgpack_object *disk)
 {
 	return !v && local->can_encrypt && !encrypted_disk(disk);
 }
 
-/* An existing volume keeps its replicas and its encryption, and never shrinks. */
+/* Packs the fields of the disk number @i. An existing volume keeps its replicas and its encryption, and never
+ * shrinks. */
 static void pack_volume(const struct local *local, size_t i, const struct msgpack_object *disk, const struct kind *kind,
 			struct pack *p)
 {
@@ -303,7 +324,7 @@ static void pack_volume(const struct local *local, size_t i, const struct msgpac
 		pack_kv_u64(p, "size", v->grow_to ? v->grow_to : v->size);
 	if (!(local->bits.own_disks >> i & 1) || !is_backed_up(disk))
 		note_reset_known(kind, disk, hardware_writer_level(local->pass->point.definition.root), p);
-	if (!v && !unpack_key(disk, "replicas")) /* this site has fewer nodes */
+	if (!v && !unpack_key(disk, "replicas")) /* this site has fewer nodes than the disk had replicas */
 		pack_kv_u64(p, "replicas", local->nodes);
 }
 
@@ -334,6 +355,7 @@ void disks_pack(const struct local *local, struct pack *p)
 
 /* ---- containers ---- */
 
+/* Appends to t->effect the commands that delete the container's former root disks, unless they are protected. */
 static int find_roots_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -348,7 +370,7 @@ static int find_roots_cb(struct task *t, void *arg)
 		    store_is_protected(store, "volume", v.name))
 			continue;
 		memcpy(deletion.name, v.name, sizeof deletion.name);
-		site_note_delete(&note, &t->effect); /* which is refused if the volume has been used meanwhile */
+		site_note_delete(&note, &t->effect); /* refuses the entry if the volume was used meanwhile */
 		message_encode(&command_volume_delete_type, &deletion, &t->effect);
 	}
 	return 0;

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Load balancers and sets act only at the site that has their VMs (S13). At the other one they are *dormant*. */
+ * Lets load balancers and VM sets act only at the site that runs their VMs (S13). At the other site they are *dormant*:
+ * they exist, but have no effect. A handover makes them dormant, and a failover activates them. */
 #include "agent/api/objects/member_status.h"
 #include "features/second_site/objects.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+/* The arguments of lend_cb() and wake_cb(). */
 struct turn {
 	const struct recovery_plan_spec *plan;
 	const char *kind;
 	bool is_last;
 };
 
-/* Of the VMs that an object serves. */
+/* What is known about the users of an object: whether any is active at this site, and whether any is in the plan. */
 struct census {
 	bool has_active, has_planned;
 };
@@ -38,9 +40,10 @@ bool dormant_has_set(struct store *store, const struct recovery_plan_spec *plan,
 	return has_set;
 }
 
-/* @user is a VM or any other object. @plan may be NULL. */
-static void count(struct store *store, const struct recovery_plan_spec *plan, struct resource_key user,
-		  struct census *ret)
+/* Adds @user, a VM or any other object, to the summary @ret. A VM of a dormant set does not count as active. @plan may
+ * be NULL. */
+static void count_user(struct store *store, const struct recovery_plan_spec *plan, struct resource_key user,
+		       struct census *ret)
 {
 	struct store_resource row;
 	struct site_note note;
@@ -58,6 +61,7 @@ static void count(struct store *store, const struct recovery_plan_spec *plan, st
 		ret->has_active = true;
 }
 
+/* Adds the VMs that the load balancer @name selects as its backends to the summary @ret. */
 static void count_backends(const struct backups_config *config, const struct recovery_plan_spec *plan, const char *name,
 			   struct census *ret)
 {
@@ -76,7 +80,7 @@ static void count_backends(const struct backups_config *config, const struct rec
 
 		if (survey_selects(spec, definition_open_spec(config->store, "vm", vm, &packed, &opened)) &&
 		    store_resource(config->store, "vm", vm, &row) && strcmp(row.project, balancer.project) == 0)
-			count(config->store, plan, resource_key("vm", vm), ret);
+			count_user(config->store, plan, resource_key("vm", vm), ret);
 		unpack_free(&opened);
 		buf_free(&packed);
 	}
@@ -84,14 +88,15 @@ static void count_backends(const struct backups_config *config, const struct rec
 	buf_free(&stored);
 }
 
-static struct census take_census(const struct backups_config *config, const struct recovery_plan_spec *plan,
-				 const struct resource_key *key)
+/* Returns the summary of all users of the object @key. For a load balancer, these include its backends. */
+static struct census summarize_users(const struct backups_config *config, const struct recovery_plan_spec *plan,
+				     const struct resource_key *key)
 {
 	struct resource_key *users = xcalloc(VMS_MAX, sizeof *users);
 	struct census ret = {0};
 
 	for (size_t i = 0, n = store_resource_users(config->store, key->kind, key->name, users, VMS_MAX); i < n; i++)
-		count(config->store, plan, users[i], &ret);
+		count_user(config->store, plan, users[i], &ret);
 	if (strcmp(key->kind, REBUILD_BALANCER) == 0)
 		count_backends(config, plan, key->name, &ret);
 	free(users);
@@ -101,12 +106,13 @@ static struct census take_census(const struct backups_config *config, const stru
 bool dormant_is_in_use(const struct backups_config *config, const struct resource_key *key)
 {
 	if (strcmp(key->kind, "secret") == 0 || strcmp(key->kind, "network") == 0)
-		return take_census(config, NULL, key).has_active;
+		return summarize_users(config, NULL, key).has_active;
 	return !store_site_is_dormant(config->store, key->kind, key->name);
 }
 
-/* The members that are in no plan stay at their site. */
-static void want_members(struct task *t, const char *set, bool run)
+/* Appends to t->effect the commands that start or stop the VMs of @set that are in no plan. Such VMs stay at their
+ * site, and run only while the set is active there. */
+static void start_or_stop_members(struct task *t, const char *set, bool run)
 {
 	struct store *store = t->backups->config.store;
 	char members[GROUP_VMS_MAX][NAME_BYTES_MAX], plan[NAME_BYTES_MAX];
@@ -125,6 +131,7 @@ static void want_members(struct task *t, const char *set, bool run)
 
 /* ---- handover ---- */
 
+/* Returns true if @plan specifies an address for the load balancer @balancer. */
 static bool is_mapped(const struct recovery_plan_spec *plan, const char *balancer)
 {
 	for (size_t i = 0; i < plan->n_balancers; i++)
@@ -133,18 +140,18 @@ static bool is_mapped(const struct recovery_plan_spec *plan, const char *balance
 	return false;
 }
 
-/* A census reads all VMs, so it is taken only of those that share an address, and once. */
+/* Returns true if @balancer serves a VM of @plan. Finding out reads all VMs, so the answer is cached in @known: 1 for
+ * true, -1 for false, and 0 before the first call. */
 static bool is_planned(const struct backups_config *config, const struct recovery_plan_spec *plan, const char *balancer,
 		       signed char *known)
 {
 	const struct resource_key key = resource_key(REBUILD_BALANCER, balancer);
 
 	if (!*known)
-		*known = take_census(config, plan, &key).has_planned ? 1 : -1;
+		*known = summarize_users(config, plan, &key).has_planned ? 1 : -1;
 	return *known > 0;
 }
 
-/* Both sites may be on one LAN, unless the plan gives the load balancer an address for each. */
 int dormant_check_addresses(const struct backups_config *config, const struct recovery_plan_spec *plan, struct err *e)
 {
 	char names[BALANCERS_MAX][NAME_BYTES_MAX], addresses[BALANCERS_MAX][NET_BYTES_MAX] = {0};
@@ -176,6 +183,8 @@ int dormant_check_addresses(const struct backups_config *config, const struct re
 	return 0;
 }
 
+/* Appends to t->effect the notes that mark the objects of one kind as handed over (NOTE_LENT), if they leave with the
+ * plan. Load balancers and VM sets also become dormant, and a set's remaining VMs are stopped. */
 static int lend_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -189,7 +198,7 @@ static int lend_cb(struct task *t, void *arg)
 		struct census census;
 
 		key = resource_key(turn->kind, next[0]);
-		census = take_census(config, turn->plan, &key);
+		census = summarize_users(config, turn->plan, &key);
 		if (is_set ? !dormant_has_set(config->store, turn->plan, key.name)
 			   : census.has_active || !census.has_planned)
 			continue;
@@ -199,7 +208,7 @@ static int lend_cb(struct task *t, void *arg)
 			(note.flags & NOTE_COPY) | NOTE_LENT | (strcmp(key.kind, "secret") == 0 ? 0 : NOTE_DORMANT);
 		store_site_note_update(config->store, &note, &t->effect);
 		if (is_set)
-			want_members(t, key.name, false);
+			start_or_stop_members(t, key.name, false);
 	}
 	return 0;
 }
@@ -216,7 +225,8 @@ int dormant_hand_over(struct task *t, const struct recovery_plan_spec *plan)
 
 /* ---- failover ---- */
 
-/* A set with another template would erase the VM as outdated, and one that is active already as surplus. */
+/* Returns true if the VM with the note @vm may join its dormant VM set. A set with another template would erase the VM
+ * as outdated, and a set that is already active would erase it as surplus. */
 static bool may_join(struct store *store, const struct site_note *vm)
 {
 	struct buf stored = {0};
@@ -234,7 +244,8 @@ static bool may_join(struct store *store, const struct site_note *vm)
 	       (set.flags & (NOTE_COPY | NOTE_LENT) && !(set.flags & NOTE_EDITED) && !set.problem[0]);
 }
 
-/* It would create a blank member in place of one that has not joined. */
+/* Returns true, with a warning, if a VM of @set was not taken over or cannot join the set. The set must then stay
+ * dormant, because it would create a blank VM as a replacement. */
 static bool awaits_member(struct task *t, const char *set)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -255,7 +266,8 @@ static bool awaits_member(struct task *t, const char *set)
 	return false;
 }
 
-/* A member that the other site has deleted leaves its set. */
+/* Appends to t->effect the commands that make @vm, which was taken over, a member of its VM set. A stopped VM that the
+ * other site has deleted leaves its set instead. */
 static void join_set(struct task *t, const struct store_vm *vm)
 {
 	struct command_resource_own own = {.key = resource_key("vm", vm->spec.name)};
@@ -277,7 +289,7 @@ static void join_set(struct task *t, const struct store_vm *vm)
 	buf_free(&status);
 }
 
-/* Returns whether any member is active. */
+/* Calls join_set() for each VM of @plan that is active here. Returns true if there is such a VM. */
 static bool join_sets(struct task *t, const struct recovery_plan_spec *plan)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -294,6 +306,8 @@ static bool join_sets(struct task *t, const struct recovery_plan_spec *plan)
 	return has_active;
 }
 
+/* Returns true if the dormant object of @note must be activated now: a load balancer with its first active VM, and a VM
+ * set or any remaining object of the plan after the last VM. */
 static bool is_needed(const struct backups_config *config, const struct turn *turn, const struct site_note *note)
 {
 	const struct resource_key key = resource_key(note->topic, note->subject);
@@ -303,10 +317,12 @@ static bool is_needed(const struct backups_config *config, const struct turn *tu
 		return true;
 	if (strcmp(key.kind, BACKUP_SET_KIND) == 0)
 		return turn->is_last && dormant_has_set(config->store, turn->plan, key.name);
-	census = take_census(config, turn->plan, &key);
+	census = summarize_users(config, turn->plan, &key);
 	return census.has_active && census.has_planned;
 }
 
+/* Appends to t->effect the commands that add the active VMs to their sets, and that activate the dormant objects which
+ * are now needed. */
 static int wake_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -321,7 +337,7 @@ static int wake_cb(struct task *t, void *arg)
 		note.flags &= ~(uint64_t)NOTE_DORMANT;
 		site_note_put(&note, &t->effect);
 		if (strcmp(note.topic, BACKUP_SET_KIND) == 0 && !t->spec.no_start)
-			want_members(t, note.subject, true);
+			start_or_stop_members(t, note.subject, true);
 	}
 	return 0;
 }

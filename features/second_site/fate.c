@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What has become of a member at the other site (S14). Its point and that site's configuration both tell, by the same
- * clock, and the later one counts. */
+ * Determines a protected VM's state at the other site: its name, and whether it is stopped, isolated or deleted (S14).
+ *
+ * There are two sources, the VM's backup and the backup of that site's configuration. Each is stored in a note,
+ * NOTE_POINT or NOTE_PEER. Both are dated by the other site's clock, and the newer one takes precedence. */
 #include "features/second_site/internal.h"
 #include "features/second_site/objects.h"
 
@@ -8,8 +10,10 @@
 
 #define NOT_RUNNING (NOTE_STOPPED | NOTE_ISOLATED | NOTE_DELETED)
 
-/* A handover stops every VM. Earlier releases did not record whether it ran before. */
-static void describe(const struct msgpack_object *definition, struct site_note *ret)
+/* Reads the VM's name, run state and use of named pools from its @definition into the note @ret. A handover stops every
+ * VM, so `was_stopped` says whether it ran before. Earlier releases did not record that; the VM then counts as
+ * running. */
+static void read_vm_state(const struct msgpack_object *definition, struct site_note *ret)
 {
 	const struct msgpack_object *vm = unpack_key(definition, "vm"), *site = unpack_key(definition, "site");
 	bool runs = true, was_stopped = false;
@@ -26,20 +30,19 @@ static void describe(const struct msgpack_object *definition, struct site_note *
 			ret->pooled |= 1U << i;
 }
 
-/* A standby does not return to the name of an earlier point. */
 void fate_note_point(const struct pass *p, struct buf *ret)
 {
 	struct store *store = p->task->backups->config.store;
 	struct site_note note = {NOTE_POINT, .time = p->newest.time};
 
 	text_fit(note.subject, sizeof note.subject, p->row.uuid);
-	describe(p->point.definition.root, &note);
+	read_vm_state(p->point.definition.root, &note);
 	if (p->at[0])
 		note.vm[0] = '\0';
 	store_site_note_update(store, &note, ret);
 }
 
-/* ---- the configuration ---- */
+/* ---- reading the other site's configuration ---- */
 
 static struct rebuild_item *find_vm(const struct rebuild *r, const char *uuid)
 {
@@ -49,7 +52,8 @@ static struct rebuild_item *find_vm(const struct rebuild *r, const char *uuid)
 	return NULL;
 }
 
-/* S2 */
+/* Returns true if the other site's VM @item is active there, and may overwrite the standby @v. The terms decide as for
+ * backups (S2). */
 static bool may_follow(const struct site_view *v, const struct rebuild_item *item)
 {
 	uint64_t term = 0;
@@ -61,6 +65,8 @@ static bool may_follow(const struct site_view *v, const struct rebuild_item *ite
 	       (term == v->row.term && !v->row.is_own);
 }
 
+/* Returns the note on the VM @uuid, as the other site's configuration describes it in @item. If @item is NULL, the note
+ * says that the VM was deleted. */
 static struct site_note note_of(const struct carry *c, const struct rebuild_item *item, const char *uuid)
 {
 	struct site_note note = {NOTE_PEER, .flags = NOTE_DELETED};
@@ -71,7 +77,7 @@ static struct site_note note_of(const struct carry *c, const struct rebuild_item
 	memcpy(note.plan, c->plan->name, sizeof note.plan);
 	if (!item)
 		return note;
-	describe(item->definition.root, &note);
+	read_vm_state(item->definition.root, &note);
 	status = survey_open_part(item, "status", &u);
 	(void)unpack_str(unpack_key(item->object, "project"), note.project, sizeof note.project);
 	(void)unpack_str(unpack_key(item->object, "set"), note.set, sizeof note.set);
@@ -82,16 +88,19 @@ static struct site_note note_of(const struct carry *c, const struct rebuild_item
 	return note;
 }
 
+/* Returns true if @item is a VM that is active at the other site and is protected by a plan there. */
 static bool is_planned(const struct rebuild_item *item)
 {
 	return item && unpack_key(item->object, "second_site") && !unpack_key(item->object, "standby");
 }
 
-static void keep(const struct site_note *note, struct buf *notes)
+static void append_note(const struct site_note *note, struct buf *notes)
 {
 	buf_append(notes, note, sizeof *note);
 }
 
+/* Looks up the standby @v in the other site's configuration, by UUID or else by name, and appends the resulting struct
+ * site_note values to @notes. Adds the VM to c->followed if it is active there. */
 static void read_member(struct carry *c, const struct site_view *v, struct buf *notes)
 {
 	struct rebuild_item *item = v->exists ? find_vm(&c->rebuild, v->row.uuid) : NULL;
@@ -103,7 +112,7 @@ static void read_member(struct carry *c, const struct site_view *v, struct buf *
 	if (v->exists && (is_replaced || !item)) {
 		note = note_of(c, item, v->row.uuid);
 		note.flags |= is_replaced ? NOTE_REPLACED : 0;
-		keep(&note, notes);
+		append_note(&note, notes);
 	}
 	if (!v->exists || is_replaced)
 		item = namesake;
@@ -113,7 +122,8 @@ static void read_member(struct carry *c, const struct site_view *v, struct buf *
 		return;
 	}
 	note = note_of(c, item, uuid);
-	keep(&note, notes);
+	append_note(&note, notes);
+	CHECK(c->n_followed < ARRAY_LEN(c->followed)); /* at most one for each VM of the plan */
 	c->followed[c->n_followed++] = item;
 }
 
@@ -141,7 +151,7 @@ int fate_read_configuration_cb(struct task *t, void *carry)
 	return 0;
 }
 
-/* ---- the result ---- */
+/* ---- queries ---- */
 
 bool fate_in_configuration(struct store *store, const char *uuid, struct site_note *ret)
 {
@@ -157,13 +167,13 @@ void fate_of(struct store *store, const struct site_vm *row, struct site_note *r
 {
 	struct site_note configured;
 
-	if (!store_site_note(store, NOTE_POINT, row->uuid, ret)) /* an earlier release has applied it */
+	if (!store_site_note(store, NOTE_POINT, row->uuid,
+			     ret)) /* an earlier release applied the backup, without a note */
 		ret->time = row->point_time;
 	if (!row->is_own && fate_in_configuration(store, row->uuid, &configured) && configured.time > ret->time)
 		*ret = configured;
 }
 
-/* An earlier point undoes a stop and a deletion. Only for a test does it also undo an isolation. */
 uint64_t fate_in_job(struct store *store, const struct site_vm *row, const struct backup_job *job)
 {
 	struct site_note latest, point;

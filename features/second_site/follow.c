@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The part of a pass that follows the other site's deltas: finds the next one, has it applied, and confirms it. */
+ * Applies the other site's deltas to a standby, as part of a sync pass (D3 to D6).
+ *
+ * The next delta is fetched by its number, and update.c writes it. If there is none, the *head* object on the target
+ * may name a later chain to continue with. The standby's progress reaches the other site in heartbeats, or in a
+ * *receipt* object if that site has no heartbeats. */
 #include "features/second_site/deltas.h"
 #include "features/second_site/internal.h"
 #include "store/backups/site_report.h"
@@ -10,32 +14,36 @@
 
 #define POLLS_PER_PERIOD 4
 #define POLLS_PER_HEAD   8
-#define LOOK_EVERY       (250 * USEC_PER_MS)
+#define REFRESH_EVERY    (250 * USEC_PER_MS)
 #define OVERDUE_PERIODS  3
-#define IDLE_HEARTBEATS  2 /* for so many periods, one of them spares the polls */
+#define IDLE_HEARTBEATS  2 /* a heartbeat's report stays valid for this many heartbeat periods */
 #define OVERDUE_MIN      (2 * USEC_PER_SEC)
-#define SILENT_RPOS      12                  /* after that, the other site is probably down */
-#define BEFORE_POINT_MAX (30 * USEC_PER_SEC) /* of replaying deltas that the newest point includes */
+#define SILENT_RPOS      12                  /* RPOs without new data, after which the other site is probably down */
+#define BEFORE_POINT_MAX (30 * USEC_PER_SEC) /* time limit for applying deltas that the newest backup includes */
 
+/* The state of a sync pass while it applies deltas. */
 struct follower {
 	struct pass *pass;
 	struct operation op;
 	usec_t period, confirmed;
-	uint64_t serial;        /* of the request that the pass serves */
-	uint64_t chain, number; /* the row's, or the beginning of a later chain */
+	uint64_t serial;        /* the serial number of the job's request, or 0 */
+	uint64_t chain, number; /* the last delta applied; number 0 at the start of a later chain */
 	uint64_t sizes[VM_DISKS_MAX];
 	size_t n_disks;
-	usec_t sent;             /* of the other site's last heartbeat; 0: it has none, and needs receipts */
-	usec_t heard;            /* boot time */
-	bool is_idle, is_behind; /* according to that heartbeat */
-	bool is_stranger;        /* the other site has another peer */
+	usec_t sent;             /* the time in the other site's last heartbeat; 0: it sends none, and needs receipts */
+	usec_t heard;            /* the boot time at which that heartbeat arrived */
+	bool is_idle, is_behind; /* that heartbeat says: no delta is due, or the standby lacks deltas */
+	bool is_stranger;        /* the other site sends its deltas for a different cluster */
 };
 
+/* Returns the ID of the backup on which the standby's disks are based, even while a delta is being written. */
 static const char *point_of(const struct site_vm *row)
 {
 	return row->point[0] ? row->point : row->deltas.applying;
 }
 
+/* Returns true if the plan has an RPO, and the member is a standby on this node whose disks are based on a backup of
+ * the other site. A standby that a job holds at an earlier backup gets no deltas (S8). */
 static bool may_follow_deltas(const struct pass *p)
 {
 	return p->plan.rpo && !p->at[0] && p->newest.id[0] && p->view.exists && p->row.role == SITE_STANDBY &&
@@ -50,13 +58,14 @@ void follow_read_place(const struct pass *p, struct repository_delta *ret)
 	uint8_t encoded[2 * sizeof place];
 	ssize_t n = fd < 0 ? 0 : pread(fd, encoded, sizeof encoded, 0);
 
-	/* No delta may follow a point whose place is unknown. */
+	/* If the file is unreadable, an impossible chain number keeps all deltas from following this backup. */
 	if (fd >= 0 && (n <= 0 || message_decode(&repository_step_type, encoded, (size_t)n, &place, NULL) < 0))
 		place.delta = (struct repository_delta){.chain = UINT64_MAX};
 	*ret = place.delta;
 }
 
-/* H2: heartbeats advance the row without changing its version. */
+/* Updates @f from the other site's last heartbeat. It also copies the times from the stored @row, because heartbeats
+ * advance them without changing the row's version (H2). */
 static void note_heartbeat(struct follower *f, const struct site_vm *row)
 {
 	struct pass *p = f->pass;
@@ -75,8 +84,9 @@ static void note_heartbeat(struct follower *f, const struct site_vm *row)
 	p->row.deltas.current = p->view.row.deltas.current = row->deltas.current;
 }
 
-/* CALL_YES: the disks are not what the row says. */
-static int look_cb(struct task *t, void *arg)
+/* Reloads the disk sizes and the heartbeat into the struct follower @arg. Returns CALL_YES if the disks are no longer
+ * those that the row records, and -ECANCELED if the row, its request or the primary has changed. */
+static int refresh_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	struct follower *f = arg;
@@ -96,8 +106,9 @@ static int look_cb(struct task *t, void *arg)
 	return strcmp(content, row.disks) != 0 ? CALL_YES : 0;
 }
 
-/* Deltas must cover all that an interrupted attempt has written. Those for larger or other disks wait for the point
- * that has their definition. */
+/* Returns true if the fetched deltas, which end with @delta, can be written to the standby. They must cover everything
+ * that an interrupted attempt has written. Deltas for larger or other disks must wait for the backup that has the new
+ * definition. */
 static bool fits(const struct follower *f, const struct repository_delta *delta)
 {
 	const struct site_position *own = &f->pass->row.deltas;
@@ -113,6 +124,8 @@ static bool fits(const struct follower *f, const struct repository_delta *delta)
 	return repository_delta_disk_bytes(delta, f->n_disks) == 0 && delta->term == f->pass->row.term;
 }
 
+/* Writes the standby's position to the target as a receipt, for a site without heartbeats (H3). A failure to write it
+ * is recorded in the row, and does not stop the deltas. */
 static int write_receipt(struct follower *f, bool is_waiting)
 {
 	const struct site_vm *row = &f->pass->row;
@@ -134,7 +147,8 @@ static int write_receipt(struct follower *f, bool is_waiting)
 	return rc < 0 ? rc : deltas_record(f->pass->task, 0, 0, failure.text);
 }
 
-/* H3: a heartbeat takes the rest from the row. */
+/* Reports the standby's progress to the other site; @is_waiting says that a delta is overdue. With heartbeats, only
+ * that fact is committed, because they take the position from the row (H3). Otherwise a receipt is written. */
 static int confirm(struct follower *f, bool is_waiting)
 {
 	struct command_site_report report = {.reporter = SITE_BY_FOLLOWER};
@@ -146,11 +160,12 @@ static int confirm(struct follower *f, bool is_waiting)
 	return is_waiting ? task_commit_one(f->pass->task, &command_site_report_type, &report) : 0;
 }
 
-/* Returns whether it has applied a delta. */
+/* Fetches and applies the next deltas of the current chain. Returns 1 if it did, 0 if there is none that fits, or an
+ * error. */
 static int apply_next(struct follower *f)
 {
 	struct repository_step step = {.action = DELTA_FETCH, .delta = {.chain = f->chain, .number = f->number + 1}};
-	int rc = task_call(f->pass->task, look_cb, f);
+	int rc = task_call(f->pass->task, refresh_cb, f);
 
 	if (rc != 0 || !f->chain || f->number == DELTAS_ENDED)
 		return rc < 0 ? rc : 0;
@@ -166,7 +181,9 @@ static int apply_next(struct follower *f)
 	return rc < 0 ? rc : 1;
 }
 
-/* D3: the first delta of a later chain applies to every instant since its base. Returns whether there is a head. */
+/* Reads the head, which names the sender's current chain. Switches to that chain if it is later and begins at the
+ * standby's backup: its first delta applies to any state since that backup (D3). Returns 1 if there is a head, 0 if
+ * not, or an error. */
 static int read_head(struct follower *f)
 {
 	struct repository_step head = {.action = DELTA_GET_HEAD};
@@ -184,7 +201,8 @@ static int read_head(struct follower *f)
 	return 1;
 }
 
-static int begin(struct follower *f, struct pass *p, uint64_t serial)
+/* Initializes @f at the standby's position, and starts kedge-backup. The caller closes f->op, also after a failure. */
+static int open_follower(struct follower *f, struct pass *p, uint64_t serial)
 {
 	int rc;
 
@@ -199,11 +217,11 @@ static int begin(struct follower *f, struct pass *p, uint64_t serial)
 	if (rc == 0)
 		rc = operation_await_ready(&f->op);
 	if (rc == 0)
-		rc = task_call(p->task, look_cb, f);
+		rc = task_call(p->task, refresh_cb, f);
 	return rc < 0 ? rc : 0;
 }
 
-/* As apply_next(), but it continues with a later chain. */
+/* Calls apply_next(). If the current chain has no further delta, it tries a later chain. */
 static int apply_any(struct follower *f)
 {
 	uint64_t chain = f->chain;
@@ -222,7 +240,7 @@ int follow_catch_up(struct pass *p, bool stops_at_point)
 
 	if (!may_follow_deltas(p))
 		return 0;
-	rc = begin(&f, p, p->row.request ? p->row.serial : 0);
+	rc = open_follower(&f, p, p->row.request ? p->row.serial : 0);
 	while (rc >= 0 && (rc = apply_any(&f)) == 1)
 		if (stops_at_point ? p->row.point_time > p->newest.time || clock_boottime() > end
 				   : p->row.deltas.current >= began)
@@ -231,14 +249,16 @@ int follow_catch_up(struct pass *p, bool stops_at_point)
 	return rc < 0 ? rc : 0;
 }
 
+/* Returns true if the standby's data is so old that the other site is probably down. */
 static bool is_silent(const struct pass *p)
 {
 	return backup_age(p->row.deltas.current ? p->row.deltas.current : p->row.point_time, clock_cluster()) >
 	       SILENT_RPOS * (p->plan.rpo > OVERDUE_MIN ? p->plan.rpo : OVERDUE_MIN);
 }
 
-/* How long to wait for a delta before looking at the points. Only the next heartbeat tells that none will come. */
-static usec_t patience_of(const struct follower *f)
+/* Returns how long to wait for a delta before checking for a new backup. With heartbeats, it is one period longer,
+ * because only the next heartbeat can say that no delta is due. */
+static usec_t delta_timeout(const struct follower *f)
 {
 	const struct pass *p = f->pass;
 	usec_t overdue = (OVERDUE_PERIODS + (f->sent != 0)) * f->period;
@@ -248,37 +268,39 @@ static usec_t patience_of(const struct follower *f)
 	return is_silent(p) && p->plan.interval > overdue ? p->plan.interval : overdue;
 }
 
-/* A failover must not wait for the next poll. */
-static int rest(struct follower *f, usec_t duration)
+/* Sleeps for @duration, but returns -ECANCELED early if the row or its request changes. A failover must not have to
+ * wait for the next poll. */
+static int sleep_unless_changed(struct follower *f, usec_t duration)
 {
-	int rc = task_sleep(f->pass->task, duration < LOOK_EVERY ? duration : LOOK_EVERY);
+	int rc = task_sleep(f->pass->task, duration < REFRESH_EVERY ? duration : REFRESH_EVERY);
 
-	for (usec_t rested = LOOK_EVERY; rc == 0 && rested < duration; rested += LOOK_EVERY)
-		rc = task_call(f->pass->task, look_cb, f) < 0 ? -ECANCELED : task_sleep(f->pass->task, LOOK_EVERY);
+	for (usec_t rested = REFRESH_EVERY; rc == 0 && rested < duration; rested += REFRESH_EVERY)
+		rc = task_call(f->pass->task, refresh_cb, f) < 0 ? -ECANCELED
+								 : task_sleep(f->pass->task, REFRESH_EVERY);
 	return rc;
 }
 
-/* Returns whether a delta has come in time, or none is due. */
+/* Polls for the next delta, and applies it. Returns 1 if one has come in time or none is due. Otherwise reports the
+ * delta as overdue (D6) and returns 0, or returns an error. */
 static int await_next(struct follower *f)
 {
-	usec_t end = clock_boottime() + patience_of(f);
+	usec_t end = clock_boottime() + delta_timeout(f);
 	int rc = 0;
 
 	for (unsigned polls = 1; rc == 0 && clock_boottime() < end; polls++) {
-		rc = rest(f, f->period / POLLS_PER_PERIOD);
+		rc = sleep_unless_changed(f, f->period / POLLS_PER_PERIOD);
 		if (rc == 0)
-			rc = task_call(f->pass->task, look_cb, f);
+			rc = task_call(f->pass->task, refresh_cb, f);
 		if (rc == 0 && f->is_idle)
 			return 1;
 		if (rc >= 0 && f->sent && !f->is_behind && is_silent(f->pass))
-			rc = 0; /* a heartbeat will announce its return */
+			rc = 0; /* do not poll: a heartbeat will show when the other site is back */
 		else if (rc >= 0)
 			rc = polls % POLLS_PER_HEAD ? apply_next(f) : apply_any(f);
 	}
 	return rc == 0 ? confirm(f, true) : rc;
 }
 
-/* A new point may have a new definition. One that could not be applied is tried again. */
 void follow_stream(struct pass *p)
 {
 	usec_t end = p->row.error[0] ? clock_boottime() + p->plan.interval : USEC_INFINITY;
@@ -288,7 +310,7 @@ void follow_stream(struct pass *p)
 	if (!may_follow_deltas(p))
 		return;
 	memcpy(newest, p->row.deltas.newest, sizeof newest);
-	if (begin(&f, p, 0) == 0 && (read_head(&f) == 1 || f.chain) && confirm(&f, false) == 0) {
+	if (open_follower(&f, p, 0) == 0 && (read_head(&f) == 1 || f.chain) && confirm(&f, false) == 0) {
 		p->task->is_streaming = true;
 		while (await_next(&f) == 1 && clock_boottime() < end &&
 		       (strcmp(newest, p->row.deltas.newest) == 0 || strcmp(p->newest.id, p->row.deltas.newest) == 0))

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Derives the problems of a member from its row and the reports. No rule compares the clocks of the two sites. */
+ * Derives the problems of a plan's member from its row and from the other site's heartbeats. No check compares the
+ * clocks of the two sites. */
 #include "features/second_site/health.h"
 
 #include "agent/node/risk.h"
@@ -13,13 +14,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DUTIES_DELAY   (2 * USEC_PER_SEC) /* until the policies select a VM that has become active */
-#define LASTING        (60 * USEC_PER_SEC)
+#define POLICY_DELAY   (2 * USEC_PER_SEC) /* time for backup policies to select a newly active VM */
+#define ALERT_AFTER    (60 * USEC_PER_SEC)
 #define SILENT_PERIODS 4
 
-/* ---- obstacles ---- */
+/* ---- why a standby would not start ---- */
 
-/* The index of a standby in the scheduler's view, or -1. */
+/* Returns the index of the VM @name in the scheduler's view if it is a standby, and otherwise -1. */
 static ptrdiff_t find_standby(const struct backups_config *config, const char *name)
 {
 	const struct store_vm *vm = node_find_vm(config->node, name);
@@ -28,7 +29,8 @@ static ptrdiff_t find_standby(const struct backups_config *config, const char *n
 	return vm && store_site_role(config->store, name) == SITE_STANDBY ? vm - node_vms(config->node, &n) : -1;
 }
 
-/* Find the obstacle of the member @i, which is the VM with the index @vm: no node for it, or one that would lose it. */
+/* Stores in ret->of[@i] why the member number @i would not start: the forecast finds no node for it, or the chosen node
+ * could not run it. @vm is the member's index in the scheduler's view. */
 static void judge_standby(struct node *node, const struct scheduler_forecast *f, size_t vm, size_t i,
 			  struct site_obstacles *ret)
 {
@@ -45,7 +47,6 @@ static void judge_standby(struct node *node, const struct scheduler_forecast *f,
 		text_shorten(ret->of[i], sizeof ret->of[i], p.cause);
 }
 
-/* The standbys are placed together, because they compete for capacity. */
 void site_find_obstacles(const struct backups *b, const struct recovery_plan_spec *plan, struct site_obstacles *ret)
 {
 	ptrdiff_t standbys[RECOVERY_MEMBERS_MAX];
@@ -81,9 +82,10 @@ void site_find_obstacles(const struct backups *b, const struct recovery_plan_spe
 	free(vms);
 }
 
-/* ---- this site ---- */
+/* ---- problems at this site ---- */
 
-static KEDGE_PRINTF(3, 4) void add(struct site_health *h, bool is_alert, const char *format, ...)
+/* Appends a text to h->problem. With @is_alert, the problem also raises an alert. */
+static KEDGE_PRINTF(3, 4) void add_problem(struct site_health *h, bool is_alert, const char *format, ...)
 {
 	char text[3 * BACKUP_TEXT_BYTES_MAX];
 	size_t used = (size_t)snprintf(text, sizeof text, "%s%s", h->problem, h->problem[0] ? "; " : "");
@@ -101,11 +103,14 @@ static usec_t age_of(usec_t then)
 	return backup_age(then, clock_cluster());
 }
 
+/* Returns true if a problem of this @duration deserves an alert: after a minute, or the plan's max-age if that is
+ * shorter (H4). */
 static bool is_lasting(const struct recovery_plan_spec *plan, usec_t duration)
 {
-	return duration >= LASTING || duration >= plan->max_age;
+	return duration >= ALERT_AFTER || duration >= plan->max_age;
 }
 
+/* Adds the problem of a member that is not a standby: no policy backs it up, or its last sync pass has failed. */
 static void check_active(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v,
 			 struct site_health *h)
 {
@@ -113,14 +118,15 @@ static void check_active(const struct backups *b, const struct recovery_plan_spe
 	struct repository_key key = repository_key(plan->target, row->uuid);
 
 	if (v->state == SITE_IS_ACTIVE && !backup_plan_duty(&b->plan, &key) &&
-	    (row->term == 0 || age_of(row->since) >= DUTIES_DELAY))
-		add(h, true, "no backup policy copies it to target %s%s", plan->target,
-		    site_is_volume(row->vm) ? "; add include: [volumes] to one" : "");
+	    (row->term == 0 || age_of(row->since) >= POLICY_DELAY))
+		add_problem(h, true, "no backup policy copies it to target %s%s", plan->target,
+			    site_is_volume(row->vm) ? "; add include: [volumes] to one" : "");
 	else if (row->error[0])
-		add(h, true, "%s", row->error);
+		add_problem(h, true, "%s", row->error);
 }
 
-/* A heartbeat has the time of the clock that dates the point. Without one, the point is as old as its arrival. */
+/* Returns the age of the data on the standby's disks. A backup's time is by the other site's clock, so it is compared
+ * with the time in that site's heartbeats. Without heartbeats, the age counts from the backup's arrival (H4). */
 static usec_t age_of_content(const struct site_vm *row, const struct site_reports *reports)
 {
 	usec_t now = clock_cluster(), there = now;
@@ -136,6 +142,7 @@ static usec_t age_of_content(const struct site_vm *row, const struct site_report
 	return there > row->point_time ? there - row->point_time : 0;
 }
 
+/* Adds the problem of a standby: a stall, a failed update, or data that is older than the plan's max-age. */
 static void check_standby(const struct recovery_plan_spec *plan, const struct site_view *v, struct site_health *h)
 {
 	const struct site_vm *row = &v->row;
@@ -145,18 +152,20 @@ static void check_standby(const struct recovery_plan_spec *plan, const struct si
 
 	clock_format(row->point_time && !row->is_own ? row->point_time : row->since, time, sizeof time);
 	h->is_blocked = h->stall.is_certain || error[0];
-	if (h->stall.is_certain) /* the node has an alert already */
-		add(h, is_old || error[0], "%s", h->stall.text);
+	if (h->stall.is_certain) /* the node has its own alert, so a stall alone raises none */
+		add_problem(h, is_old || error[0], "%s", h->stall.text);
 	else if (v->state == SITE_IS_SYNCING && !site_is_applying(v) && error[0])
-		add(h, true, "cannot fail over: %s", error);
+		add_problem(h, true, "cannot fail over: %s", error);
 	else if (error[0])
-		add(h, is_old || is_lasting(plan, age_of(h->reports.failing_since)), "%s", error);
+		add_problem(h, is_old || is_lasting(plan, age_of(h->reports.failing_since)), "%s", error);
 	else if (is_old && !row->is_released)
-		add(h, true, "%s since %s",
-		    row->role == SITE_TESTING ? "a test has kept it at its point" : "it has no new point", time);
+		add_problem(h, true, "%s since %s",
+			    row->role == SITE_TESTING ? "a test has kept it at its point" : "it has no new point",
+			    time);
 }
 
-/* The sender's errors are those of `site-lagging`. A standby's are those of its receipts. */
+/* Adds a lasting failure to write or read heartbeats, or a standby's failure to write receipts. On an active member,
+ * `sending.error` is the sender's error instead, which the alert `site-lagging` reports. */
 static void check_reporting(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v,
 			    struct site_health *h)
 {
@@ -166,21 +175,22 @@ static void check_reporting(const struct backups *b, const struct recovery_plan_
 		const struct channel *c = channel_find(b, directions[i], plan->target, plan->peer);
 
 		if (c && c->failing_since && is_lasting(plan, clock_boottime() - c->failing_since))
-			add(h, true, "%s", c->error);
+			add_problem(h, true, "%s", c->error);
 	}
 	if (!h->problem[0] && plan->rpo && v->row.role == SITE_STANDBY && !v->row.is_own && !h->reports.heard &&
 	    v->row.sending.error[0])
-		add(h, true, "%s", v->row.sending.error);
+		add_problem(h, true, "%s", v->row.sending.error);
 }
 
-/* ---- the other site ---- */
+/* ---- problems at the other site ---- */
 
 bool site_is_reporting(const struct site_reports *reports)
 {
 	return age_of(reports->heard) <= SILENT_PERIODS * reports->period;
 }
 
-/* Receipts are reports too. A new leader first gets the time to look. */
+/* Returns true if the other site has sent neither a heartbeat nor a receipt for the active member within the plan's
+ * max-age. A new leader first gets a few periods to read the heartbeats. */
 static bool is_silent(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v,
 		      const struct site_reports *reports)
 {
@@ -191,6 +201,7 @@ static bool is_silent(const struct backups *b, const struct recovery_plan_spec *
 	       age_of(v->row.since) > plan->max_age && age_of(v->row.sending.current) > plan->max_age;
 }
 
+/* Adds a lasting problem that the other site reports for the member, or the fact that its reports have stopped. */
 static void check_peer(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v,
 		       struct site_health *h)
 {
@@ -200,9 +211,10 @@ static void check_peer(const struct backups *b, const struct recovery_plan_spec 
 	clock_format(reports->heard, time, sizeof time);
 	if (!is_silent(b, plan, v, reports)) {
 		if (reports->peer.problem[0] && is_lasting(plan, reports->heard - reports->troubled_since))
-			add(h, true, "the other site reports, about its own copy: %s", reports->peer.problem);
+			add_problem(h, true, "the other site reports, about its own copy: %s", reports->peer.problem);
 	} else if (reports->heard) {
-		add(h, true, "the other site has not reported since %s; check it and its link to the target", time);
+		add_problem(h, true, "the other site has not reported since %s; check it and its link to the target",
+			    time);
 	} else {
 		h->is_unconfirmed = true;
 	}
@@ -224,7 +236,7 @@ void site_find_health(const struct backups *b, const struct recovery_plan_spec *
 		check_active(b, plan, v, ret);
 	}
 	if (obstacle[0])
-		add(ret, true, "it would not start here: %s", obstacle);
+		add_problem(ret, true, "it would not start here: %s", obstacle);
 	ret->is_blocked |= obstacle[0] != '\0';
 	check_reporting(b, plan, v, ret);
 	text_fit(ret->shared, sizeof ret->shared,

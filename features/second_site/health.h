@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What speaks against a failover of a member, at this site or the other (docs/internals/sites.md, H4). Everything is
- * [loop], and complete only on the leader. */
+ * Finds the problems, at this site or the other, that would hinder the failover of a plan's member
+ * (docs/internals/sites.md, H4). Everything is [loop], and the results are complete only on the leader. */
 #ifndef KEDGE_BACKUP_SITE_HEALTH_H
 #define KEDGE_BACKUP_SITE_HEALTH_H
 
@@ -10,26 +10,30 @@
 
 struct backups;
 
-/* Why each member of a plan would not start after a failover; "": it would, or is no standby. */
+/* For each member of a plan, the reason why it would not start after a failover. The text is empty if the member would
+ * start, or is not a standby. */
 struct site_obstacles {
 	char of[RECOVERY_MEMBERS_MAX][REASON_BYTES_MAX];
-	bool is_unverified[RECOVERY_MEMBERS_MAX]; /* the node that would start it has not rehearsed that yet */
+	bool is_unverified[RECOVERY_MEMBERS_MAX]; /* the start has not been rehearsed on the chosen node */
 };
 
 struct site_health {
-	char problem[BACKUP_TEXT_BYTES_MAX]; /* to show */
-	char shared[BACKUP_TEXT_BYTES_MAX];  /* to report to the other site */
+	char problem[BACKUP_TEXT_BYTES_MAX]; /* shown to users at this site */
+	char shared[BACKUP_TEXT_BYTES_MAX];  /* sent to the other site in heartbeats */
 	bool is_alert;
-	bool is_unconfirmed; /* it is active, and the other site has never reported */
-	bool is_blocked;     /* the disks are complete, but a failover would fail */
+	bool is_unconfirmed; /* the member is active, and the other site has never reported its standby */
+	bool is_blocked;     /* a stall, an error or an obstacle would make a failover fail */
 	struct site_stall stall;
 	struct site_reports reports;
 };
 
+/* Finds out why standbys of @plan would not start here. All standbys are placed in one scheduler forecast, because they
+ * compete for capacity. */
 void site_find_obstacles(const struct backups *b, const struct recovery_plan_spec *plan, struct site_obstacles *ret);
+/* Collects the problems of the member @v at both sites. @obstacle is its text from site_find_obstacles(). */
 void site_find_health(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v,
 		      const char *obstacle, struct site_health *ret);
-/* [any] Whether the other site's heartbeats still arrive. */
+/* [any] Returns true if a heartbeat of the other site has arrived within the last few periods. */
 bool site_is_reporting(const struct site_reports *reports);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Encodes and parses heartbeats. The other site may have another release, so fields are only ever added. */
+ * Encodes and parses heartbeats. The other site may run another release, so fields may be added, but never changed or
+ * removed. */
 #include "features/second_site/heartbeat.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The content of a heartbeat: a header, and an entry for each member of the sender's plans. Everything is [any]. */
+ * The content of a heartbeat: a header, and an entry for each member of the writing site's plans. Everything is
+ * [any]. */
 #ifndef KEDGE_BACKUP_SITE_HEARTBEAT_H
 #define KEDGE_BACKUP_SITE_HEARTBEAT_H
 
@@ -10,27 +11,29 @@
 #define HEARTBEAT_PERIOD_MAX (30 * USEC_PER_SEC)
 
 struct heartbeat_header {
-	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX]; /* the IDs of the clusters */
+	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX]; /* the cluster IDs of the writer and the reader */
 	usec_t sent, period;
-	bool has_active; /* a site without active members answers such a heartbeat immediately */
+	bool has_active; /* the writer has active members; a peer without any then answers immediately */
 };
 
 struct heartbeat_entry {
 	char member[NAME_BYTES_MAX];
-	char identity[UUID_BYTES]; /* "": it has no standby yet */
+	char identity[UUID_BYTES]; /* the member's ID at both sites; "": its standby does not exist yet */
 	struct site_report report;
 };
 
-/* Zero-initialize, and free @entries. */
+/* A decoded heartbeat. Zero-initialize it, and free @entries with buf_free(). */
 struct heartbeat {
 	struct heartbeat_header header;
-	struct buf entries; /* struct heartbeat_entry */
+	struct buf entries; /* an array of struct heartbeat_entry */
 };
 
+/* Appends the encoded header and entries of @h to @ret. */
 void heartbeat_encode(const struct heartbeat *h, struct buf *ret);
-/* Replaces the content of @ret. -EBADMSG. */
+/* Decodes the @n bytes at @p, and replaces the content of @ret. Returns -EBADMSG if they are malformed. */
 int heartbeat_parse(const uint8_t *p, size_t n, struct heartbeat *ret) KEDGE_MUST_CHECK;
-/* What @h says about a member. Of one that only has the same name, the progress is left out. */
+/* Returns the report in @h about the member with @identity. If only the name @member matches, the report's progress is
+ * zeroed. If nothing matches, the report says that the member is in no plan. */
 struct site_report heartbeat_find(const struct heartbeat *h, const char *member, const char *identity);
 
 #endif

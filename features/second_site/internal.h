@@ -1,71 +1,85 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the files of backup/site/ share. The conventions are those of features/backup/internal.h.
+ * Declarations shared by the files that keep standbys up to date. The conventions are those of
+ * features/backup/internal.h.
  *
- * For each VM, a *pass* on the node with its disks does all the work on data. A job only changes roles, and asks for
- * passes. Every change of a row is a compare-and-set on its version. */
+ * A *member* is a VM or a volume of a recovery plan, and its *row* is its struct site_vm in the store. A *sync pass* is
+ * a task that does all the work on one member's data, on the node with its disks. A job only changes roles and requests
+ * sync passes. Every change of a row is a compare-and-set on its version. */
 #ifndef KEDGE_BACKUP_SITE_INTERNAL_H
 #define KEDGE_BACKUP_SITE_INTERNAL_H
 
 #include "features/backup/internal.h"
 #include "features/second_site/kinds/recovery_plan.h"
 
-#define SITE_PASS_KIND "site-pass" /* in task.job, whose object is the VM */
+#define SITE_PASS_KIND "site-pass" /* task.job.kind of a sync pass; task.job.object names the member */
 
-/* The key `site` of a point's definition. */
+/* The history of a VM across the sites, as the key `site` of a backup's definition records it. */
 struct lineage {
 	uint64_t term;
 	char origin[DIGEST_BYTES_MAX];
 	bool is_released;
-	char identity[UUID_BYTES]; /* of the member, which is the same at both sites */
+	char identity[UUID_BYTES]; /* the member's ID, which is the same at both sites */
 };
 
+/* The state of one sync pass for one member. */
 struct pass {
 	struct task *task;
 	struct recovery_plan_spec plan;
-	struct site_view view;         /* its row is what the store has */
-	struct site_vm row;            /* the next version */
-	node_id_t primary;             /* of all disks; 0: they have none in common */
-	char at[DIGEST_BYTES_MAX];     /* site_pinned_at(); @newest is then the point that it selects */
-	bool is_patient;               /* it would be repeated after -EAGAIN, and can wait for another member */
-	char leftover[VOLUME_NAME_ID]; /* the member's ID, if it is a volume that a standby has detached */
-	char configured[UUID_BYTES];   /* the VM that the other site's configuration has as this member, or "" */
+	struct site_view view;         /* view.row is the row as last read or committed */
+	struct site_vm row;            /* the row to commit next */
+	node_id_t primary;             /* the primary of all disks; 0: there is no common one */
+	char at[DIGEST_BYTES_MAX];     /* the job's --at selector, or ""; it replaces @newest (S8) */
+	bool is_patient;               /* -EAGAIN is still retried, so waiting for another standby is possible */
+	char leftover[VOLUME_NAME_ID]; /* the volume's ID if a standby VM has detached it (S10), or "" */
+	char configured[UUID_BYTES];   /* the member's UUID in the other site's configuration, or "" */
 
-	struct repository_point newest; /* of the other site; task.spec.source is its repository */
-	char identity[UUID_BYTES];      /* of the member in that repository */
+	struct repository_point newest; /* the other site's newest backup, found in task.spec.source */
+	char identity[UUID_BYTES];      /* the ID of the member to which that backup belongs */
 	struct opened_point point;
 	struct lineage lineage;
 };
 
-/* ---- pass.c ---- */
+/* ---- standby_sync.c ---- */
 
+/* Runs one sync pass for the member t->job.object, and records the outcome in its row. A job fails with the error that
+ * it finds there, so transient errors are retried first if a job is waiting. */
 void site_pass_run(struct task *t);
-/* [any] Then its task is a writer. */
+/* [any] Returns true if the next sync pass for @row takes a backup. The task of such a pass must have `is_writer`
+ * set. */
 bool pass_takes_point(const struct site_vm *row, bool exists);
-/* Commit p->row, after the commands in @before, which may be NULL. @put has the other members of the command. */
+/* Commits p->row in one log entry, after the commands in @before, which may be NULL. The caller sets the fields of @put
+ * other than the row and the expected version. A failure resets p->row to the stored row. */
 int pass_commit(struct pass *p, struct command_site_put *put, const struct buf *before) KEDGE_MUST_CHECK;
-/* Complete @put, for a caller that sends it. pass_committed() follows its success. */
+/* Gives p->row a new version, and copies the row and the expected version into @put. For callers that send @put
+ * themselves. */
 void pass_prepare(struct pass *p, struct command_site_put *put);
+/* Records that the command from standby_sync_prepare() was committed, so that p->row is now the stored row. */
 void pass_committed(struct pass *p);
-/* [any] A random number that SQLite stores as it is, and that is not 0. */
+/* [any] Returns a random number that is not 0 and fits into SQLite's signed integers. */
 uint64_t site_random(void);
 
-/* Open the task's point as p->point, and read its lineage. */
+/* Opens the backup task->spec.point as p->point, and reads p->lineage from its definition. */
 int pass_open_point(struct pass *p) KEDGE_MUST_CHECK;
 
-/* ---- test_snapshot.c: the `origin` of a standby's row is the point that its snapshot holds ---- */
+/* ---- test_snapshot.c ---- */
 
+/* Copies the standby's disks to the built-in storage before a test (S7). Sets p->row.origin to the ID of the backup
+ * that the disks hold. */
 int test_snapshot_take(struct pass *p) KEDGE_MUST_CHECK;
-/* If an update has failed with @rc, discard a test's writes from the snapshot. The failure is still returned. */
+/* If @rc is the error of a failed update after a test, restores the disks from the snapshot taken before the test.
+ * Returns @rc, or the error of that restore. */
 int test_snapshot_fall_back(struct pass *p, int rc) KEDGE_MUST_CHECK;
 
 /* ---- update.c ---- */
 
-/* Bring the standby to p->point. */
+/* Brings the standby's definition and disks to the state of the backup p->point (S3). If the standby is missing, it is
+ * only created, and a later sync pass fills its disks. The disks are locked only once the target has proved to work. */
 int update_standby(struct pass *p) KEDGE_MUST_CHECK;
 
 /* ---- define.c ---- */
 
-/* Apply the definition of p->point together with pass_commit(). */
+/* Applies the VM definition of the backup p->point, adapted to this site, and commits p->row with @put in the same log
+ * entry. With @is_test, the NICs are connected to the test networks (S7). */
 int define_standby(struct pass *p, struct command_site_put *put, bool is_test) KEDGE_MUST_CHECK;
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The jobs that move a recovery plan between the sites. Each step follows from the rows, so a job can be repeated. */
+ * Runs the jobs of a recovery plan: handover, failover, test and sync. A job visits the members in turn, changes their
+ * roles, and waits for sync passes. Each step follows from the stored rows, so any node can repeat a job. */
 #include "features/second_site/move.h"
 
 #include "agent/node/placement.h"
@@ -12,9 +13,9 @@
 
 #define POLL_EVERY (50 * USEC_PER_MS)
 
-/* ---- looking ---- */
+/* ---- visiting the members ---- */
 
-static int look_cb(struct task *t, void *arg)
+static int reload_member_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	struct move *m = arg;
@@ -25,7 +26,7 @@ static int look_cb(struct task *t, void *arg)
 	if (rc < 0 || !m->vm)
 		return rc;
 	if (!store_site_job(config->store, t->job.object, active) || strcmp(active, t->job.id) != 0)
-		return task_cancelled(t); /* S8: the standbys are no longer pinned */
+		return task_cancelled(t); /* S8: the standbys have left the job's earlier backup */
 	site_view_of(config->store, config->node, &m->plan, m->member, &m->view);
 	vm = node_find_vm(config->node, m->vm);
 	if (vm)
@@ -43,29 +44,29 @@ static int look_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static int look(struct move *m)
+static int reload_member(struct move *m)
 {
-	return task_call(m->task, look_cb, m);
+	return task_call(m->task, reload_member_cb, m);
 }
 
-static int look_again(struct move *m)
+static int poll_member(struct move *m)
 {
 	int rc = task_sleep(m->task, POLL_EVERY);
 
-	return rc < 0 ? rc : look(m);
+	return rc < 0 ? rc : reload_member(m);
 }
 
-/* A stall is the cause of any error that the pass has reported. */
+/* Fails with the current member's error. A stall takes precedence, because it causes any error of the sync pass. */
 static int fail_member(struct move *m)
 {
 	return err_set(&m->task->error, -EINVAL, "%s '%s': %s", m->view.noun, m->view.name,
 		       m->stall.is_certain ? m->stall.text : m->view.row.error);
 }
 
-/* A stalled pass never answers, and must not keep the other members waiting. */
+/* Polls the member once, and fails if it has stalled for too long: a stalled sync pass would block all members. */
 static int await_pass(struct move *m)
 {
-	int rc = look_again(m);
+	int rc = poll_member(m);
 
 	if (rc < 0 || !m->leads)
 		return rc < 0 ? rc : -EREMOTE;
@@ -75,7 +76,7 @@ static int await_pass(struct move *m)
 	return fail_member(m);
 }
 
-static void leave_behind(struct move *m, size_t vm)
+static void skip_failed_member(struct move *m, size_t vm)
 {
 	m->is_left[vm] = true;
 	if (m->n_left++ > 0)
@@ -87,8 +88,8 @@ static void leave_behind(struct move *m, size_t vm)
 		(void)err_wrap(&m->late, -EINVAL, "cannot update the standby (--skip-sync starts it as it is)");
 }
 
-/* Run @step for each member. A failure ends that, unless the move is partial. */
-static int for_each(struct move *m, bool is_reversed, int (*step)(struct move *m))
+/* Runs @step for each member, and stops at the first error. With m->is_partial, -EINVAL only skips that member. */
+static int for_each_member(struct move *m, bool is_reversed, int (*step)(struct move *m))
 {
 	int rc = 0;
 
@@ -100,19 +101,19 @@ static int for_each(struct move *m, bool is_reversed, int (*step)(struct move *m
 		m->member = vm;
 		m->vm = m->plan.members[vm];
 		m->unhindered = clock_boottime();
-		rc = look(m);
+		rc = reload_member(m);
 		if (rc < 0)
 			return rc;
 		rc = step(m);
 		if (rc == -EINVAL && m->is_partial) {
-			leave_behind(m, vm);
+			skip_failed_member(m, vm);
 			rc = 0;
 		}
 	}
 	return rc;
 }
 
-static int check(struct move *m)
+static int check_action(struct move *m)
 {
 	return site_check_action(&m->view, &m->task->spec, &m->task->error) < 0 ? -EINVAL : 0;
 }
@@ -127,12 +128,13 @@ static bool is_standby(const struct move *m)
 	return !m->view.exists || m->view.row.role == SITE_STANDBY;
 }
 
-/* ---- changing ---- */
+/* ---- changing rows and requesting sync passes ---- */
 
-/* Fills in the new row, and a command to start or stop the VM. Returns 0, 1 to skip the change, or an error. */
+/* Fills in the member's new row, and appends other commands to @ret. Returns 0, 1 to skip the change, or an error. */
 typedef int (*change_fn)(struct move *m, struct command_site_put *put, struct buf *ret);
 
-static int change(struct move *m, change_fn decide)
+/* Commits the change that @decide prepares for the current member. After a conflict, it reloads and tries again. */
+static int change_row(struct move *m, change_fn decide)
 {
 	for (;;) {
 		struct command_site_put put = {.row = m->view.row, .expected = m->view.row.version};
@@ -145,14 +147,14 @@ static int change(struct move *m, change_fn decide)
 			rc = task_commit(m->task, &commands);
 		buf_free(&commands);
 		if (rc != PROTO_E_CONFLICT)
-			return rc < 0 ? rc : look(m);
-		rc = look_again(m);
+			return rc < 0 ? rc : reload_member(m);
+		rc = poll_member(m);
 		if (rc < 0)
 			return rc;
 	}
 }
 
-static void want(const struct move *m, bool run, bool hard, struct buf *ret)
+static void append_run_command(const struct move *m, bool run, bool hard, struct buf *ret)
 {
 	struct command_vm_want command = {.run = run, .hard = hard};
 
@@ -161,7 +163,7 @@ static void want(const struct move *m, bool run, bool hard, struct buf *ret)
 		message_encode(&command_vm_want_type, &command, ret);
 }
 
-static int ask(struct move *m, enum site_request request)
+static int request_pass(struct move *m, enum site_request request)
 {
 	struct command_site_ask command = {.request = request, .serial = m->serial};
 
@@ -169,7 +171,7 @@ static int ask(struct move *m, enum site_request request)
 	return task_commit_one(m->task, &command_site_ask_type, &command);
 }
 
-/* Wait for the pass that was asked for, and fail with its error. */
+/* Waits until the current member's sync pass has answered the job's request, and returns the pass's error. */
 static int await_answer(struct move *m)
 {
 	int rc = 0;
@@ -178,31 +180,31 @@ static int await_answer(struct move *m)
 		rc = await_pass(m);
 	if (rc < 0 || m->view.row.serial != m->serial || !m->view.row.error[0])
 		return rc;
-	if (m->action == SITE_FAIL_OVER_WITHOUT_SYNC && m->view.state == SITE_IS_READY) /* from a test's snapshot */
+	if (m->action == SITE_FAIL_OVER_WITHOUT_SYNC && m->view.state == SITE_IS_READY) /* a test's snapshot was used */
 		return 0;
 	return fail_member(m);
 }
 
-/* Ask for the passes of all VMs first, so that they run in parallel. */
+/* Requests sync passes with @asks for all members, so that they run in parallel, and then waits for each. */
 static int ask_all(struct move *m, int (*asks)(struct move *m))
 {
 	int rc;
 
 	m->serial = site_random();
-	rc = for_each(m, false, asks);
-	return rc < 0 ? rc : for_each(m, false, await_answer);
+	rc = for_each_member(m, false, asks);
+	return rc < 0 ? rc : for_each_member(m, false, await_answer);
 }
 
-/* The plan follows the names. */
+/* Renames the standbys as at the other site, and reloads the renamed plan. Does nothing once a member was skipped. */
 static int follow_names(struct move *m)
 {
 	int rc = m->n_left == 0 ? names_follow(m->task) : 0;
 
 	m->vm = NULL;
-	return rc < 0 || m->n_left > 0 ? rc : look(m);
+	return rc < 0 || m->n_left > 0 ? rc : reload_member(m);
 }
 
-/* ---- starting ---- */
+/* ---- starting VMs ---- */
 
 static bool may_start(const struct move *m)
 {
@@ -211,7 +213,7 @@ static bool may_start(const struct move *m)
 	return !m->fate && !m->task->spec.no_start;
 }
 
-static int decide_record(struct move *m, struct command_site_put *put, struct buf *ret)
+static int record_duration(struct move *m, struct command_site_put *put, struct buf *ret)
 {
 	bool is_test = m->action == SITE_BEGIN_TEST;
 	struct site_record *record = is_test ? &put->row.test : &put->row.failover;
@@ -225,18 +227,18 @@ static int decide_record(struct move *m, struct command_site_put *put, struct bu
 	return 0;
 }
 
-/* Only the leader knows whether a VM runs. */
+/* Waits up to the plan's timeout for the VM to run. Returns -EREMOTE unless this node is the leader, which knows. */
 static int await_running(struct move *m)
 {
 	usec_t end = clock_boottime() + m->plan.timeout;
 	int rc = 0;
 
 	while (rc == 0 && m->leads && !m->is_running && clock_boottime() < end)
-		rc = look_again(m);
+		rc = poll_member(m);
 	return rc == 0 && !m->leads ? -EREMOTE : rc;
 }
 
-/* A VM that does not start must not keep the others from starting. */
+/* Waits for the VM to start, and records the duration. A failure goes to m->late, so that the others still start. */
 static int await_start(struct move *m)
 {
 	const struct site_record *record = m->action == SITE_BEGIN_TEST ? &m->view.row.test : &m->view.row.failover;
@@ -245,7 +247,7 @@ static int await_start(struct move *m)
 	if (record->time >= m->view.row.since)
 		return 0;
 	if (!m->is_wanted)
-		return site_is_volume(m->vm) ? change(m, decide_record) : 0;
+		return site_is_volume(m->vm) ? change_row(m, record_duration) : 0;
 	rc = await_running(m);
 	if (rc == 0 && !m->is_running && !m->late.code)
 		(void)err_set(&m->late, -EINVAL, "VM '%s' has not started: %s (kedge vm show %s)", m->vm,
@@ -253,11 +255,11 @@ static int await_start(struct move *m)
 	if (rc < 0 || !m->is_running)
 		return rc;
 	if (m->action != SITE_BEGIN_TEST || !m->is_container)
-		rc = change(m, decide_record);
+		rc = change_row(m, record_duration);
 	return rc < 0 || m->member + 1 == m->plan.n_members ? rc : task_sleep(m->task, m->plan.delay);
 }
 
-static int conclude(struct move *m, int rc)
+static int report_late_error(struct move *m, int rc)
 {
 	if (rc == 0 && m->late.code)
 		m->task->error = m->late;
@@ -266,11 +268,11 @@ static int conclude(struct move *m, int rc)
 
 /* ---- handover (S4) ---- */
 
-static int ask_copy(struct move *m)
+static int request_backup(struct move *m)
 {
 	bool may_change = !m->view.is_stopped || site_is_volume(m->vm);
 
-	return m->view.exists && m->view.row.role == SITE_ACTIVE && may_change ? ask(m, SITE_COPY) : 0;
+	return m->view.exists && m->view.row.role == SITE_ACTIVE && may_change ? request_pass(m, SITE_COPY) : 0;
 }
 
 static int decide_leave(struct move *m, struct command_site_put *put, struct buf *ret)
@@ -281,7 +283,7 @@ static int decide_leave(struct move *m, struct command_site_put *put, struct buf
 	if (!m->view.exists || row->role != SITE_ACTIVE)
 		return 1;
 	if (m->view.user[0])
-		return check(m);
+		return check_action(m);
 	row->role = SITE_LEAVING;
 	row->since = clock_cluster();
 	row->is_own = true;
@@ -293,22 +295,22 @@ static int decide_leave(struct move *m, struct command_site_put *put, struct buf
 	if (m->has_notes && !site_is_volume(m->vm))
 		site_note_put(&note, ret);
 	if (m->is_wanted)
-		want(m, false, false, ret);
+		append_run_command(m, false, false, ret);
 	return 0;
 }
 
-static int leave(struct move *m)
+static int stop_for_handover(struct move *m)
 {
-	int rc = change(m, decide_leave);
+	int rc = change_row(m, decide_leave);
 
 	while (rc == 0 && m->view.state == SITE_IS_LEAVING && !m->view.is_stopped)
-		rc = look_again(m);
+		rc = poll_member(m);
 	return rc;
 }
 
-static int ask_release(struct move *m)
+static int request_final_backup(struct move *m)
 {
-	return m->view.state == SITE_IS_LEAVING ? ask(m, SITE_CHECK) : 0;
+	return m->view.state == SITE_IS_LEAVING ? request_pass(m, SITE_CHECK) : 0;
 }
 
 static int check_addresses_cb(struct task *t, void *plan)
@@ -316,7 +318,7 @@ static int check_addresses_cb(struct task *t, void *plan)
 	return dormant_check_addresses(&t->backups->config, plan, &t->error);
 }
 
-/* A point of the running VMs proves that the target works, and keeps the final point small. */
+/* Hands the members over. They are first backed up while running, to test the target and shrink the final backup. */
 static int hand_over(struct move *m)
 {
 	int rc = task_call(m->task, check_addresses_cb, &m->plan);
@@ -324,15 +326,15 @@ static int hand_over(struct move *m)
 	if (rc == 0)
 		rc = carriers_publish(m->task, m->plan.target);
 	if (rc == 0)
-		rc = ask_all(m, ask_copy);
+		rc = ask_all(m, request_backup);
 	if (rc == -EINVAL)
 		return err_wrap(&m->task->error, rc, "no VM was stopped");
 	if (rc == 0)
-		rc = for_each(m, true, leave);
+		rc = for_each_member(m, true, stop_for_handover);
 	if (rc == 0)
 		rc = dormant_hand_over(m->task, &m->plan);
 	if (rc == 0)
-		rc = ask_all(m, ask_release);
+		rc = ask_all(m, request_final_backup);
 	return rc == -EINVAL ? err_wrap(&m->task->error, rc, "the VMs stay stopped; repeat the handover") : rc;
 }
 
@@ -344,25 +346,25 @@ static int decide_end_test(struct move *m, struct command_site_put *put, struct 
 		return 1;
 	put->row.role = SITE_STANDBY;
 	text_fit(put->event, sizeof put->event, "test of the standby has ended");
-	want(m, false, true, ret);
+	append_run_command(m, false, true, ret);
 	return 0;
 }
 
 static int stop_test(struct move *m)
 {
-	return change(m, decide_end_test);
+	return change_row(m, decide_end_test);
 }
 
-static int ask_sync(struct move *m)
+static int request_sync(struct move *m)
 {
-	return is_standby(m) || m->view.row.role == SITE_ACTIVE ? ask(m, SITE_CHECK) : 0;
+	return is_standby(m) || m->view.row.role == SITE_ACTIVE ? request_pass(m, SITE_CHECK) : 0;
 }
 
-static int ask_test(struct move *m)
+static int request_test(struct move *m)
 {
 	int rc = is_standby(m) ? move_warn_of_cut(m) : 0;
 
-	return rc == 0 && is_standby(m) ? ask(m, SITE_TEST) : rc;
+	return rc == 0 && is_standby(m) ? request_pass(m, SITE_TEST) : rc;
 }
 
 static int decide_start_test(struct move *m, struct command_site_put *put, struct buf *ret)
@@ -370,19 +372,19 @@ static int decide_start_test(struct move *m, struct command_site_put *put, struc
 	if (m->view.state != SITE_IS_TESTING || m->is_wanted || (!site_is_volume(m->vm) && !may_start(m)))
 		return 1;
 	put->row.since = clock_cluster();
-	want(m, true, false, ret);
+	append_run_command(m, true, false, ret);
 	return 0;
 }
 
 static int start_test(struct move *m)
 {
-	int rc = change(m, decide_start_test);
+	int rc = change_row(m, decide_start_test);
 
 	return rc < 0 ? rc : await_start(m);
 }
 
-/* A service may need those that start after it. */
-static int judge_test(struct move *m)
+/* Waits for a tested container to become healthy. It runs after all starts, as a service may need later ones. */
+static int check_test_health(struct move *m)
 {
 	int rc;
 
@@ -390,7 +392,7 @@ static int judge_test(struct move *m)
 	    m->view.row.test.time >= m->view.row.since)
 		return 0;
 	rc = move_await_health(m);
-	return rc == 1 ? change(m, decide_record) : rc;
+	return rc == 1 ? change_row(m, record_duration) : rc;
 }
 
 static int cancel_test(struct move *m)
@@ -404,28 +406,28 @@ static int cancel_test(struct move *m)
 
 static int begin_test(struct move *m)
 {
-	int rc = site_ends_test(&m->task->spec) ? for_each(m, true, stop_test) : 0;
+	int rc = site_ends_test(&m->task->spec) ? for_each_member(m, true, stop_test) : 0;
 
 	if (rc == 0)
-		rc = ask_all(m, ask_test);
-	if (rc == -EINVAL) { /* the other standbys must not stay without updates */
+		rc = ask_all(m, request_test);
+	if (rc == -EINVAL) { /* end the test for all members, because a standby gets no updates during a test */
 		m->late = m->task->error;
-		return conclude(m, for_each(m, false, cancel_test));
+		return report_late_error(m, for_each_member(m, false, cancel_test));
 	}
-	m->vm = NULL; /* new standbys have brought their dependencies */
+	m->vm = NULL; /* reload the plan: the dependencies of new standbys may change the start order */
 	if (rc == 0)
-		rc = look(m);
+		rc = reload_member(m);
 	if (rc == 0)
-		rc = for_each(m, false, start_test);
-	return rc < 0 ? rc : conclude(m, for_each(m, false, judge_test));
+		rc = for_each_member(m, false, start_test);
+	return rc < 0 ? rc : report_late_error(m, for_each_member(m, false, check_test_health));
 }
 
 static int sync_all(struct move *m)
 {
-	int rc = m->action == SITE_END_TEST ? for_each(m, true, stop_test) : 0;
+	int rc = m->action == SITE_END_TEST ? for_each_member(m, true, stop_test) : 0;
 
 	if (rc == 0)
-		rc = ask_all(m, ask_sync);
+		rc = ask_all(m, request_sync);
 	return rc < 0 ? rc : follow_names(m);
 }
 
@@ -435,11 +437,12 @@ static int ask_for_failover(struct move *m)
 {
 	bool has_content = m->view.state == SITE_IS_READY || !is_standby(m);
 
-	return m->action == SITE_KEEP_LOCAL || (m->action == SITE_FAIL_OVER_WITHOUT_SYNC && has_content) ? 0
-													 : ask_sync(m);
+	return m->action == SITE_KEEP_LOCAL || (m->action == SITE_FAIL_OVER_WITHOUT_SYNC && has_content)
+		       ? 0
+		       : request_sync(m);
 }
 
-/* An update that began after the sync is about to end, or to report its error. */
+/* Returns -EINVAL unless the member can be taken over (S5). First waits for an update that is still running. */
 static int check_ready(struct move *m)
 {
 	int rc = 0;
@@ -462,7 +465,7 @@ static int check_ready(struct move *m)
 	return 0;
 }
 
-/* One cluster uses the even terms and the other the odd ones. */
+/* Returns a term above all that this site has seen. The cluster with the lower ID uses even terms, the other odd. */
 static uint64_t next_term(const struct move *m)
 {
 	const struct site_vm *row = &m->view.row;
@@ -471,6 +474,7 @@ static uint64_t next_term(const struct move *m)
 	return (highest / 2 + 1) * 2 + (strcmp(m->task->backups->config.cluster, m->plan.peer) > 0);
 }
 
+/* Prepares the change that makes the current member active in a new term, and starts its VM (S5). */
 static int decide_activate(struct move *m, struct command_site_put *put, struct buf *ret)
 {
 	struct site_vm *row = &put->row;
@@ -478,9 +482,11 @@ static int decide_activate(struct move *m, struct command_site_put *put, struct 
 	int rc = check_ready(m);
 
 	if (rc == 0)
-		rc = check(m);
+		rc = check_action(m);
 	if (rc < 0 || m->view.state == SITE_IS_ACTIVE)
 		return rc < 0 ? rc : 1;
+	CHECK(m->action == SITE_KEEP_LOCAL || m->view.state == SITE_IS_READY); /* S5: the disks are complete */
+	CHECK(m->action != SITE_FAIL_OVER || m->view.row.is_released);         /* S5: planned, so the final backup */
 	*row = m->view.row;
 	put->expected = row->version;
 	clock_format(row->point_time, time, sizeof time);
@@ -496,30 +502,31 @@ static int decide_activate(struct move *m, struct command_site_put *put, struct 
 	if (m->fate & NOTE_ISOLATED && !m->view.is_isolated)
 		fate_isolate(m->vm, ret);
 	if (!m->is_wanted && may_start(m))
-		want(m, true, false, ret);
+		append_run_command(m, true, false, ret);
 	return 0;
 }
 
 static int activate(struct move *m)
 {
 	bool was_adopted = m->view.state == SITE_IS_ACTIVE && m->view.row.term == 0;
-	int rc = change(m, decide_activate);
+	int rc = change_row(m, decide_activate);
 
 	if (rc == 0)
 		rc = dormant_wake(m->task, &m->plan, false);
 	return rc < 0 || was_adopted ? rc : await_start(m);
 }
 
-/* What the plan could not carry makes the failover incomplete. */
+/* Takes over all members and their dormant objects. Then fails if a needed object could not be created here. */
 static int activate_all(struct move *m)
 {
-	int rc = for_each(m, false, activate);
+	int rc = for_each_member(m, false, activate);
 
 	if (rc == 0)
 		rc = dormant_wake(m->task, &m->plan, true);
-	return rc < 0 || m->late.code ? conclude(m, rc) : carriers_check(m->task, false);
+	return rc < 0 || m->late.code ? report_late_error(m, rc) : carriers_check(m->task, false);
 }
 
+/* Like check_ready(), but a planned failover also checks the objects, and skips members with this site's data. */
 static int check_complete(struct move *m)
 {
 	int rc = check_ready(m);
@@ -528,7 +535,7 @@ static int check_complete(struct move *m)
 		(void)err_set(&m->task->error, rc,
 			      "the other site has not handed over %s '%s'; if it never took it over, use --keep-local",
 			      m->view.noun, m->view.name);
-		leave_behind(m, m->member);
+		skip_failed_member(m, m->member);
 		return 0;
 	}
 	return rc == 0 && m->action == SITE_FAIL_OVER && is_standby(m) ? carriers_check(m->task, true) : rc;
@@ -536,7 +543,7 @@ static int check_complete(struct move *m)
 
 static int fail_over(struct move *m)
 {
-	int rc = for_each(m, true, stop_test);
+	int rc = for_each_member(m, true, stop_test);
 
 	m->is_partial = m->action == SITE_FAIL_OVER_UNPLANNED || m->action == SITE_FAIL_OVER_WITHOUT_SYNC;
 	if (rc == 0)
@@ -544,9 +551,9 @@ static int fail_over(struct move *m)
 	if (rc == 0 && reads_target(m))
 		rc = follow_names(m);
 	if (rc == 0)
-		rc = for_each(m, false, check);
+		rc = for_each_member(m, false, check_action);
 	if (rc == 0)
-		rc = for_each(m, false, check_complete);
+		rc = for_each_member(m, false, check_complete);
 	if (rc == 0)
 		rc = activate_all(m);
 	if (rc == -EINVAL && m->n_left > 0 && m->n_left < m->plan.n_members)
@@ -562,9 +569,9 @@ static int run(struct move *m)
 	if (rc == 0)
 		rc = move_select(m);
 	if (rc == 0)
-		rc = reads_target(m) ? follow_names(m) : look(m);
+		rc = reads_target(m) ? follow_names(m) : reload_member(m);
 	if (rc == 0)
-		rc = for_each(m, false, check);
+		rc = for_each_member(m, false, check_action);
 	if (rc < 0)
 		return rc;
 	if (m->action == SITE_HAND_OVER)

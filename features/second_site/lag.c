@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Derives the lag from a member's row. */
+ * Computes a member's replication lag from its row. */
 #include "features/second_site/lag.h"
 
 #include <stdio.h>
@@ -12,7 +12,8 @@ bool site_is_applying(const struct site_view *v)
 	return v->state == SITE_IS_SYNCING && v->row.deltas.applying[0] && !v->row.error[0];
 }
 
-/* 0: unknown. After a test or a failed update, the disks continue from a point that may be older. */
+/* Returns the time up to which the standby has the member's writes, or 0 if that is unknown. It is unknown after a test
+ * or a failed update, because the disks then continue from a backup that may be older. */
 static usec_t instant_of(const struct site_view *v, bool *ret_is_estimate)
 {
 	const struct site_vm *row = &v->row;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds the members of a plan's job and their order, and judges the containers of a test. */
+ * Helpers for the job of a recovery plan: they load and order its members, and check the VMs of a test. */
 #include "features/second_site/move.h"
 
 #include "features/backup/liveness.h"
@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* Whether @vm depends on one of the members from @first on. */
+/* Returns true if @vm depends on one of the plan's members from the index @first on. */
 static bool depends_on_later(struct store *store, const struct recovery_plan_spec *plan, size_t first, const char *vm)
 {
 	struct buf stored = {0};
@@ -25,7 +25,8 @@ static bool depends_on_later(struct store *store, const struct recovery_plan_spe
 	return depends;
 }
 
-/* The plan's order decides wherever dependencies do not, and within a cycle. */
+/* Sorts the plan's VMs so that each comes after its dependencies. Independent VMs, and VMs in a dependency cycle, keep
+ * the plan's order. */
 static void sort_members(struct store *store, struct recovery_plan_spec *plan)
 {
 	for (size_t first = plan->n_volumes; first < plan->n_members; first++) {
@@ -42,7 +43,6 @@ static void sort_members(struct store *store, struct recovery_plan_spec *plan)
 	}
 }
 
-/* A changed plan would leave requests unanswered. */
 int move_load_plan(struct task *t, struct move *m)
 {
 	struct store *store = t->backups->config.store;
@@ -76,6 +76,7 @@ void move_classify(struct move *m)
 	buf_free(&stored);
 }
 
+/* Appends to t->effect the commands that update the members which the job's plan selects by stack or label. */
 static int select_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct site_plans plans = {0};
@@ -94,7 +95,7 @@ int move_select(struct move *m)
 	return site_commit_found(m->task, select_cb, NULL);
 }
 
-static int cut_cb(struct task *t, void *arg)
+static int warn_of_removed_nic_cb(struct task *t, void *arg)
 {
 	const struct move *m = arg;
 	char network[NAME_BYTES_MAX];
@@ -107,7 +108,7 @@ static int cut_cb(struct task *t, void *arg)
 
 int move_warn_of_cut(struct move *m)
 {
-	return task_call(m->task, cut_cb, m);
+	return task_call(m->task, warn_of_removed_nic_cb, m);
 }
 
 int move_await_health(struct move *m)

@@ -1,41 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The state of a job of a recovery plan. The conventions are those of features/backup/internal.h. */
+ * The state and the helpers of a job that acts on a recovery plan: a handover, failover, test or sync. The conventions
+ * are those of features/backup/internal.h. */
 #ifndef KEDGE_BACKUP_SITE_MOVE_H
 #define KEDGE_BACKUP_SITE_MOVE_H
 
 #include "features/second_site/internal.h"
 #include "features/second_site/stall.h"
 
+/* The state of a recovery plan's job. The job visits the members in turn. */
 struct move {
 	struct task *task;
 	enum site_action action;
 	struct recovery_plan_spec plan;
 	uint64_t serial;
 	size_t member;
-	const char *vm; /* that member of the plan, which the following describe */
+	const char *vm; /* the current member's name; the fields from here to @reason describe that member */
 	struct site_view view;
 	bool is_wanted, is_running, leads, has_notes;
-	bool is_container; /* and the cluster's level lets a test wait for its health */
-	uint64_t fate;     /* fate_in_job() */
+	bool is_container; /* it is a container, and the cluster feature level allows its health check in a test */
+	uint64_t fate;     /* NOTE_* flags that keep the VM from being started (S14) */
 	struct site_stall stall;
-	usec_t unhindered; /* when it last had no stall */
-	bool has_waited;   /* for the stall of a member, while the passes of the others had the same time */
+	usec_t unhindered; /* the last boot time at which the member's sync pass was not stalled */
+	bool has_waited;   /* one stall has used up the timeout, so further stalled members fail immediately */
 	char reason[REASON_BYTES_MAX];
-	struct err late; /* about the first VM that did not start */
-	bool is_partial; /* a VM that fails is left behind, and the others continue */
+	struct err late; /* the first failure of a member, which is reported when the job ends */
+	bool is_partial; /* the job skips a member that fails, and continues with the others */
 	bool is_left[RECOVERY_MEMBERS_MAX];
 	size_t n_left;
 };
 
-/* [loop] Check that the plan still has m->vm. Without one, load it, with each VM after those that it depends on. */
+/* [loop] If m->vm is NULL, loads the job's plan into m->plan, with each VM after its dependencies. Otherwise checks
+ * that the plan still lists m->vm, because no sync pass would answer requests for a removed member. Returns -EINVAL if
+ * the plan is gone, is empty or lacks m->vm. */
 int move_load_plan(struct task *t, struct move *m) KEDGE_MUST_CHECK;
-/* [loop] Set m->is_container. */
+/* [loop] Sets m->is_container for the current member m->vm. */
 void move_classify(struct move *m);
-/* Make the plan's selectors take in the VMs that were created just now. */
+/* Updates the members that the plan selects by stack or label, so that the job includes VMs created just now. */
 int move_select(struct move *m) KEDGE_MUST_CHECK;
-/* Warn if a test removes a NIC of m->vm. */
+/* Adds a warning to the job if a test removes a NIC of m->vm. */
 int move_warn_of_cut(struct move *m) KEDGE_MUST_CHECK;
-/* 1: the container m->vm is healthy. 0: it has not become so in time, and m->late says why. */
+/* Waits up to the plan's timeout for the container m->vm to become healthy. Returns 1 if it does, 0 if it does not, or
+ * an error. In the second case, m->late gets the reason unless it already holds a failure. */
 int move_await_health(struct move *m) KEDGE_MUST_CHECK;
 
 #endif

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Gives standbys the names of their originals (S15). Replication goes by the UUID, and does not wait for this. */
+ * Renames standbys after their VMs were renamed at the other site (S15). Replication identifies a VM by its UUID, and
+ * does not wait for the renaming. */
 #include "base/derive.h"
 #include "features/second_site/objects.h"
 
 #include <string.h>
 
-#define ATTEMPTS    10 /* while an update has locked the disks */
-#define RETRY_AFTER (200 * USEC_PER_MS)
-#define ASIDE_BYTES 24 /* a longer name is not made longer still, because the names of its disks must fit */
+#define ATTEMPTS             10 /* to rename a standby, which fails while an update has locked its disks */
+#define RETRY_AFTER          (200 * USEC_PER_MS)
+#define TEMPORARY_NAME_BYTES 24 /* size of a temporary name; longer names do not grow, so that disk names still fit */
 
 struct renaming {
-	size_t position; /* in the plan's vms */
+	size_t position; /* the index of the next VM to check in plan->vms */
 	bool may_evade;
 	char uuid[UUID_BYTES], from[NAME_BYTES_MAX], to[NAME_BYTES_MAX];
 	bool is_replaced;
@@ -44,6 +45,8 @@ static int rename_standby(struct task *t, const struct renaming *r)
 	return rc;
 }
 
+/* Returns true if the standby @vm must be renamed: its VM has another name at the other site, or another VM has
+ * replaced it there. @ret gets the VM's state at that site. */
 static bool needs_name(const struct backups_config *config, const char *vm, struct site_note *ret)
 {
 	struct site_view v;
@@ -54,8 +57,9 @@ static bool needs_name(const struct backups_config *config, const char *vm, stru
 	       (ret->flags & NOTE_REPLACED || (ret->vm[0] && strcmp(ret->vm, vm) != 0));
 }
 
-/* Two VMs may have exchanged their names. */
-static bool decide(const struct backups_config *config, const char *vm, struct renaming *r)
+/* Chooses the new name of the standby @vm in @r, and returns true if it can be renamed now. If the wanted name is
+ * taken, a temporary one is chosen, because two VMs may have exchanged their names. */
+static bool choose_new_name(const struct backups_config *config, const char *vm, struct renaming *r)
 {
 	struct site_note note, other;
 
@@ -66,11 +70,12 @@ static bool decide(const struct backups_config *config, const char *vm, struct r
 	memcpy(r->to, note.vm, sizeof r->to);
 	if (r->to[0] && !node_find_vm(config->node, r->to))
 		return true;
-	names_aside(vm, note.subject, r->to, strlen(vm) < ASIDE_BYTES ? ASIDE_BYTES : strlen(vm) + 1);
+	names_aside(vm, note.subject, r->to, strlen(vm) < TEMPORARY_NAME_BYTES ? TEMPORARY_NAME_BYTES : strlen(vm) + 1);
 	return r->is_replaced || (r->may_evade && needs_name(config, note.vm, &other));
 }
 
-/* CALL_YES: there is another. */
+/* Finds the plan's next standby to rename, and describes it in the struct renaming @arg. Returns CALL_YES if there is
+ * one. */
 static int find_next_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -82,7 +87,7 @@ static int find_next_cb(struct task *t, void *arg)
 	(void)site_plans_refresh(&plans, config->store);
 	plan = site_plan_named(&plans, t->job.object);
 	while (plan && !is_found && r->position < plan->n_vms)
-		is_found = decide(config, plan->vms[r->position++], r);
+		is_found = choose_new_name(config, plan->vms[r->position++], r);
 	site_plans_free(&plans);
 	return is_found ? CALL_YES : 0;
 }
@@ -98,6 +103,8 @@ int names_follow(struct task *t)
 	return rc;
 }
 
+/* Returns CALL_YES if the VM with the UUID in the struct renaming @arg is a standby that no plan lists, and stores its
+ * name in `from`. */
 static int find_unlisted_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;

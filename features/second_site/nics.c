@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Its `to` is the network that the NIC gets now, or empty. */
+/* Returns the plan's mapping for the NIC number @i. Its `to` is the network to connect now, which is the test network
+ * during a test. An empty `to` means that the NIC is left out. */
 static struct network_mapping mapping_of(const struct local *local, size_t i)
 {
 	const struct msgpack_object *nic = unpack_at(unpack_key(local->document, "networks"), i);
@@ -21,7 +22,7 @@ static struct network_mapping mapping_of(const struct local *local, size_t i)
 	return m;
 }
 
-/* ---- tests ---- */
+/* ---- networks during a test (S7) ---- */
 
 static bool is_managed_network(struct store *store, const char *network)
 {
@@ -30,7 +31,8 @@ static bool is_managed_network(struct store *store, const char *network)
 	return conflicts_is_managed(store, network, "", &is_outside);
 }
 
-/* A test must not meet this site's own VMs. */
+/* Returns true if @network is a managed network that nothing active at this site uses. Only such a network is safe for
+ * a test, which must not reach this site's own VMs. */
 static bool is_private(struct store *store, const char *network)
 {
 	struct resource_key *users;
@@ -49,7 +51,8 @@ static bool is_private(struct store *store, const char *network)
 	return !has_active;
 }
 
-/* A bit for each of the @n NICs that can stay. Confining a VM would cut it off from an unmanaged test network. */
+/* Returns a bit for each of the @n NICs that has no test network and can safely stay in its usual network. Returns 0 if
+ * any test network is unmanaged, because blocking the VM's outbound traffic would cut it off from that network. */
 static uint32_t find_confined(struct store *store, const struct network_mapping *nics, size_t n)
 {
 	uint32_t bits = 0;
@@ -63,7 +66,8 @@ static uint32_t find_confined(struct store *store, const struct network_mapping 
 	return bits;
 }
 
-/* The NICs of a standby already have this site's networks, or those of a running test. */
+/* Stores the plan's mapping for each NIC of @vm in @ret, and returns the number of NICs. With @is_standby, the NICs
+ * already name this site's networks or test networks, so the mappings are looked up in reverse. */
 static size_t read_mappings(const struct recovery_plan_spec *plan, const struct msgpack_object *vm, bool is_standby,
 			    struct network_mapping ret[VM_CARDS_MAX])
 {
@@ -100,7 +104,6 @@ bool nics_find_cut(struct store *store, const struct recovery_plan_spec *plan, c
 	return false;
 }
 
-/* An outbound rule would let it reach production. */
 void nics_confine(const struct local *local, struct pack *p)
 {
 	const struct msgpack_object *rule;
@@ -114,8 +117,9 @@ void nics_confine(const struct local *local, struct pack *p)
 	pack_end(p);
 }
 
-/* ---- addresses ---- */
+/* ---- address conflicts ---- */
 
+/* Returns true if one of @nics has the same value for @key as @nic. */
 static bool shares(const struct msgpack_object *nic, const struct msgpack_object *nics, const char *key)
 {
 	char value[NAME_BYTES_MAX];
@@ -127,7 +131,8 @@ static bool shares(const struct msgpack_object *nic, const struct msgpack_object
 	return false;
 }
 
-/* The standby @vm gives up all addresses that the new definition has. */
+/* Appends to local->before the command that removes from the standby @vm all IP and MAC addresses that the new
+ * definition uses. */
 static void take_addresses(struct store *store, struct local *local, const char *vm)
 {
 	const struct msgpack_object *wanted = unpack_key(local->document, "networks"), *nic;
@@ -155,9 +160,10 @@ static void take_addresses(struct store *store, struct local *local, const char 
 	buf_free(&spec);
 }
 
-/* Of two standbys, the one with the later point has an address. Returns whether the NIC must do without it. */
-static bool yields(struct store *store, struct local *local, const struct msgpack_object *nic, const char *network,
-		   const char *key, bool is_managed)
+/* Returns true if @nic must give up its IP or MAC address (@key) because another VM has it. If that VM is a standby of
+ * the same peer, the one with the later backup keeps the address (S14). Otherwise the result is @is_managed. */
+static bool must_give_up_address(struct store *store, struct local *local, const struct msgpack_object *nic,
+				 const char *network, const char *key, bool is_managed)
 {
 	char value[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
 	const struct pass *p = local->pass;
@@ -175,7 +181,7 @@ static bool yields(struct store *store, struct local *local, const struct msgpac
 	    note.time > p->newest.time)
 		return true;
 	(void)store_resource(store, "vm", user, &resource);
-	local->before = (struct buf){0}; /* preconditions come first */
+	local->before = (struct buf){0}; /* the store requires preconditions before the other commands */
 	message_encode(&command_resource_expect_type,
 		       &(struct command_resource_expect){resource_key("vm", user), resource.revision}, &local->before);
 	buf_append(&local->before, edits.data, edits.len);
@@ -184,7 +190,6 @@ static bool yields(struct store *store, struct local *local, const struct msgpac
 	return false;
 }
 
-/* A network that even a later configuration has not brought is one that the VM has left. */
 void nics_choose(struct local *local)
 {
 	const struct msgpack_object *nics = unpack_key(local->document, "networks"), *nic;
@@ -199,6 +204,7 @@ void nics_choose(struct local *local)
 		char address[NAME_BYTES_MAX] = "";
 		bool is_outside, is_managed;
 
+		/* If a configuration newer than the backup has not brought the network, the VM has since left it. */
 		if (!m.to[0] ||
 		    (local->is_outdated && strcmp(m.to, "lan") != 0 && !store_spec(store, "network", m.to, NULL))) {
 			local->bits.absent_nics |= 1U << i;
@@ -206,14 +212,15 @@ void nics_choose(struct local *local)
 		}
 		(void)unpack_str(unpack_key(nic, "address"), address, sizeof address);
 		is_managed = conflicts_is_managed(store, m.to, address, &is_outside);
-		if (!m.keep_addresses || is_outside || yields(store, local, nic, m.to, "address", is_managed))
+		if (!m.keep_addresses || is_outside ||
+		    must_give_up_address(store, local, nic, m.to, "address", is_managed))
 			local->bits.taken_addresses |= 1U << i;
-		if (yields(store, local, nic, NULL, "mac", false))
+		if (must_give_up_address(store, local, nic, NULL, "mac", false))
 			local->bits.taken_macs |= 1U << i;
 	}
 }
 
-/* The address that @nic has had in @network at this site. */
+/* Packs the addresses that @nic already has in @network at this site, if any. */
 static void pack_own_address(const struct local *local, const struct msgpack_object *nic, const char *network,
 			     struct pack *p)
 {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What a recovery plan moves besides disks: the objects that its VMs need, their names, and whether they run
- * (docs/internals/sites.md, S12 to S15). The conventions are those of features/backup/internal.h. */
+ * Replicates what the VMs of a recovery plan need besides their disks: networks, secrets, projects, load balancers and
+ * VM sets, and the VMs' names and run state (docs/internals/sites.md, S12 to S15). The source is the backup of the
+ * other site's configuration. The state is kept in *notes* (store/backups/site_notes.h). The conventions are those of
+ * features/backup/internal.h. */
 #ifndef KEDGE_BACKUP_SITE_OBJECTS_H
 #define KEDGE_BACKUP_SITE_OBJECTS_H
 
@@ -10,110 +12,138 @@
 
 struct pass;
 
-/* ---- carrier.c: a task on the leader for each plan, which follows the other site's configuration ---- */
+/* ---- config_watch.c: one task per plan, on the leader, watches the other site's configuration ---- */
 
-/* [loop] */
+/* [loop] On the leader, starts a configuration watcher for each plan. Cancels the watchers that are no longer
+ * needed. */
 void carriers_step(struct backups *b);
+/* [any] Returns true if @t is a configuration watcher. */
 bool carriers_manage(const struct task *t);
-/* For the job of a plan, during which its carrier rests. With @is_needed, the carrier runs once more before that. */
+/* Waits until the configuration watcher of the job's plan is idle; it stays idle during the job. With @is_needed, the
+ * watcher first reads the other site's configuration once more. Returns -EREMOTE if this node is not the leader. */
 int carriers_await(struct task *t, bool is_needed) KEDGE_MUST_CHECK;
-/* Wait until @target has this site's present configuration, if a policy backs it up there. */
+/* Waits until this site's current configuration is backed up on @target, if a policy backs it up there. Returns -EINVAL
+ * if that backup fails or takes too long. */
 int carriers_publish(struct task *t, const char *target) KEDGE_MUST_CHECK;
-/* -EINVAL: an object that the job's plan needs does not exist, or with @is_strict may be outdated. */
+/* Returns -EINVAL if an object that the job's plan needs could not be created here. If the object exists but has a
+ * problem, that is an error with @is_strict, and otherwise a warning. */
 int carriers_check(struct task *t, bool is_strict) KEDGE_MUST_CHECK;
 
-/* [loop] Whether @plan exists, and is for a site other than @peer. */
+/* [loop] Returns true if @plan exists and its peer is not @peer. */
 bool site_has_other_peer(struct store *store, const char *plan, const char *peer);
-/* Commit what @find appends to the task's effect, if anything. Below FEATURE_SITE_NOTES it is not called. */
+/* Calls @find on the loop, and commits the commands that it has appended to t->effect, if any. Does nothing below the
+ * cluster feature level FEATURE_SITE_NOTES. */
 int site_commit_found(struct task *t, task_function find, void *arg) KEDGE_MUST_CHECK;
 
-/* ---- carry.c ---- */
+/* ---- object_sync.c ---- */
 
+/* The state of one run that copies objects from the other site's configuration. */
 struct carry {
-	struct rebuild rebuild; /* with the other site's configuration */
+	struct rebuild rebuild; /* holds the other site's configuration */
 	const struct recovery_plan_spec *plan;
-	struct rebuild_item *followed[RECOVERY_VMS_MAX]; /* the members that are active there, and not here */
+	struct rebuild_item *followed[RECOVERY_VMS_MAX]; /* the VMs that are active at the other site, and not here */
 	size_t n_followed;
-	bool is_partial;     /* a member is between the sites, so its needs are unknown */
-	struct buf notes;    /* of the members, which are committed after the objects */
-	struct err obstacle; /* about an object whose note is another plan's */
+	/* A member is active at neither site, so the objects that it needs are unknown. */
+	bool is_partial;
+	/* Commands that update the members' notes. They are committed after the objects. */
+	struct buf notes;
+	/* The problem of a needed object whose note belongs to another plan. */
+	struct err obstacle;
 	bool has_changed, has_failed;
 };
 
-/* Create and update what the followed members need. The note of each object has its problem. */
+/* Creates and updates the objects that the VMs in c->followed need, and deletes copies that are no longer needed. A
+ * problem with an object is recorded in that object's note. */
 int carry_objects(struct carry *c) KEDGE_MUST_CHECK;
 
 /* ---- translate.c ---- */
 
-/* [loop] Pack the spec that @item has at this site. @own is the present one, or NULL. -EINVAL: it can have none. */
+/* [loop] Packs the spec of the other site's object @item, adapted to this site. @own is the object's current spec here,
+ * or NULL, and @is_copy is true if a plan has created that object. A secret from Vault becomes a plain secret, with the
+ * value that the other site has read. Returns -EINVAL if a load balancer lacks an address for this site. */
 int translate_spec(const struct carry *c, const struct rebuild_item *item, const struct msgpack_object *own,
 		   bool is_copy, struct buf *ret) KEDGE_MUST_CHECK;
+/* [any] Packs the list of objects to which @item refers, with the networks mapped to this site's names. */
 void translate_references(const struct carry *c, const struct rebuild_item *item, struct buf *ret);
 
-/* ---- fate.c: everything is [loop] ---- */
+/* ---- peer_state.c: functions are [loop] unless marked otherwise ---- */
 
+/* Appends the commands that record the VM's name and run state as of the backup p->point. The name is left out if a job
+ * has selected an earlier backup, so that the standby does not get an old name back. */
 void fate_note_point(const struct pass *p, struct buf *ret);
-/* Find c->followed and c->notes. */
+/* Looks up the plan's VMs in the other site's configuration, and fills in `followed` and `notes` of @carry, the state
+ * of an object sync. */
 int fate_read_configuration_cb(struct task *t, void *carry);
-/* False: the other site's configuration does not tell. */
+/* Reads the state of the VM @uuid as of the other site's configuration. Returns false if that is unknown. */
 bool fate_in_configuration(struct store *store, const char *uuid, struct site_note *ret);
-/* The later of that and the point's note. */
+/* Reads the VM's state at the other site, from its backup or from that site's configuration, whichever is newer
+ * (S14). */
 void fate_of(struct store *store, const struct site_vm *row, struct site_note *ret);
-/* Those of NOTE_STOPPED, NOTE_ISOLATED and NOTE_DELETED that keep @job from starting the VM. */
+/* Returns the flags that keep @job from starting the VM: NOTE_STOPPED, NOTE_ISOLATED or NOTE_DELETED. If @job selects
+ * an earlier backup, a later stop or deletion is ignored. A later isolation is ignored only in a test. */
 uint64_t fate_in_job(struct store *store, const struct site_vm *row, const struct backup_job *job);
-/* [any] Append the commands that isolate the stopped @vm. */
+/* [any] Appends the commands that isolate @vm, which must be stopped. */
 void fate_isolate(const char *vm, struct buf *ret);
-/* [any] Such as "stopped", or NULL. */
+/* [any] Returns "deleted", "isolated" or "stopped" for the NOTE_* @flags, or NULL if none of these is set. */
 const char *fate_name(uint64_t flags);
 
 /* ---- names.c ---- */
 
-/* [loop] NULL: there is none. */
+/* [loop] Returns the VM with @uuid, or NULL. */
 const struct store_vm *names_find_vm(const struct node *node, const char *uuid);
-/* [any] The name under which a VM or a volume with this @id is set aside. */
+/* [any] Builds the name NAME-ID, to which a VM or a volume is renamed when its @name is needed for another. */
 void names_aside(const char *name, const char *id, char *ret, size_t size);
-/* Give the plan's standbys the names of their originals. One that cannot be renamed continues under its own. */
+/* Renames the plan's standbys to the names that their VMs have at the other site. If renaming fails, the standby keeps
+ * its name and the task gets a warning. */
 int names_follow(struct task *t) KEDGE_MUST_CHECK;
-/* 1: a standby with @uuid that is in no plan has got the @name. */
+/* If the VM with @uuid is a standby that is in no plan, renames it to @name and returns 1. Returns 0 if there is no
+ * such standby, or an error. */
 int names_claim(struct task *t, const char *uuid, const char *name) KEDGE_MUST_CHECK;
 
 /* ---- nics.c ---- */
 
 #define NICS_CUT "has no NIC in network %s during a test; set `test` for it in the plan's networks"
 
-/* [loop] A network in which the standby @vm loses its NIC during a test. */
+/* [loop] Returns true if a test removes a NIC of the standby @vm, and stores that NIC's network in @ret. */
 bool nics_find_cut(struct store *store, const struct recovery_plan_spec *plan, const char *vm,
 		   char ret[NAME_BYTES_MAX]);
 
-/* ---- outlook.c: everything is [loop] ---- */
+/* ---- failover_preview.c: everything is [loop] ---- */
 
-/* An object that a plan needs, or a remark on the plan or a member. */
+/* One item of a failover preview: an object that the plan needs, or a remark on the plan or a member. */
 struct outlook {
 	struct resource_key key;
-	const char *state; /* of an object: "carried", "own" or "missing"; otherwise NULL */
-	const char *text;  /* or "" */
-	bool blocks;       /* a failover would be incomplete */
+	const char *state; /* "carried", "own" or "missing" for an object; NULL for a remark */
+	const char *text;  /* the problem or the remark, or "" */
+	bool blocks;       /* the problem would make a failover incomplete */
 };
 
 typedef void (*outlook_visit)(void *ctx, const struct outlook *o);
 
-/* Whether members would start is judged for @job. */
+/* Calls @visit for each object that @plan needs, and for each remark on the plan or its members. Remarks on whether a
+ * VM would be started assume the options of @job. */
 void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
 		  outlook_visit visit, void *ctx);
-/* The first that blocks, or "". */
+/* Describes in @ret the first object that would make a failover of @plan incomplete. @ret is "" if there is none. */
 void outlook_find_obstacle(const struct backups *b, const struct recovery_plan_spec *plan, char ret[REASON_BYTES_MAX]);
 
 /* ---- dormant.c ---- */
 
-/* [loop] False for a dormant object, and for a secret or a network that nothing active at this site uses. */
+/* [loop] Returns true if the object @key is in use at this site. A secret or a network is in use if something active
+ * refers to it. Any other object is in use unless it is dormant (S13). */
 bool dormant_is_in_use(const struct backups_config *config, const struct resource_key *key);
-/* [loop] Whether the set moves with @plan. */
+/* [loop] Returns true if the VM set @set moves between the sites with @plan: the plan lists the set or one of its VMs,
+ * and no other plan has an active VM of the set. */
 bool dormant_has_set(struct store *store, const struct recovery_plan_spec *plan, const char *set);
-/* [loop] -EINVAL if a load balancer would leave with @plan, and another with the same address would stay. */
+/* [loop] Returns -EINVAL if a load balancer would move with @plan while another with the same address would stay. Both
+ * sites may be on one LAN, and would then both serve that address. A load balancer for which the plan specifies an
+ * address is exempt. */
 int dormant_check_addresses(const struct backups_config *config, const struct recovery_plan_spec *plan, struct err *e);
-/* After the members have left. */
+/* Makes the plan's VM sets and load balancers dormant, and lets them and the plan's secrets follow the other site. Call
+ * it after a handover has stopped the members. */
 int dormant_hand_over(struct task *t, const struct recovery_plan_spec *plan) KEDGE_MUST_CHECK;
-/* After members were taken over. Sets wait for the last one. */
+/* Activates the dormant objects that the VMs taken over so far need. VM sets are activated only in the final call,
+ * which has @is_last. */
 int dormant_wake(struct task *t, const struct recovery_plan_spec *plan, bool is_last) KEDGE_MUST_CHECK;
 
 #endif

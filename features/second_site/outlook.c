@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What a failover would bring besides the disks, and what it would lack. */
+ * Previews a failover: lists the objects that a plan needs besides the disks, and warns of what would be missing. */
 #include "features/second_site/objects.h"
 
 #include <stdarg.h>
@@ -8,6 +8,7 @@
 
 #define STALE_AFTER (2 * 86400 * USEC_PER_SEC)
 
+/* The arguments of one preview. */
 struct walk {
 	const struct backups *backups;
 	const struct recovery_plan_spec *plan;
@@ -15,6 +16,7 @@ struct walk {
 	void *ctx;
 };
 
+/* Reports a remark on the object @kind/@name to the visitor. */
 static KEDGE_PRINTF(4, 5) void remark(const struct walk *w, const char *kind, const char *name, const char *format, ...)
 {
 	char text[BACKUP_TEXT_BYTES_MAX];
@@ -26,7 +28,9 @@ static KEDGE_PRINTF(4, 5) void remark(const struct walk *w, const char *kind, co
 	w->visit(w->ctx, &(struct outlook){resource_key(kind, name), .text = text});
 }
 
-/* The nodes report whether they could hold a dormant load balancer, and a dormant set tries to plan a member. */
+/* Reports the state and the problem of the object that @note describes. A dormant load balancer or VM set also blocks a
+ * failover if its status has an error: even while dormant, the nodes check that they could serve the load balancer, and
+ * the set checks that it could create a VM. */
 static void visit_object(const struct walk *w, const struct site_note *note)
 {
 	struct outlook o = {resource_key(note->topic, note->subject), .text = note->problem,
@@ -56,6 +60,7 @@ static void visit_object(const struct walk *w, const struct site_note *note)
 		w->visit(w->ctx, &o);
 }
 
+/* Reports all objects that the plan needs, grouped by kind. */
 static void visit_objects(const struct walk *w)
 {
 	static const char *const kinds[] = {SITE_PLAN_KIND, PROJECT_KIND,    "network",
@@ -67,6 +72,8 @@ static void visit_objects(const struct walk *w)
 				visit_object(w, &note);
 }
 
+/* Reports the remarks on one standby: it would not be started, would lose a NIC in a test, has another name at the
+ * other site, or has a disk in another pool. */
 static void visit_standby(const struct walk *w, const struct site_vm *row, const struct backup_job *job)
 {
 	const struct backups_config *config = &w->backups->config;
@@ -91,6 +98,8 @@ static void visit_standby(const struct walk *w, const struct site_vm *row, const
 			       "is in the default pool here, but in a named one at the other site");
 }
 
+/* Reports a selector that matches no VM, and the VM sets and load balancers that the plan names but that do not
+ * exist. */
 static void visit_unmatched(const struct walk *w)
 {
 	struct store *store = w->backups->config.store;
@@ -109,7 +118,8 @@ static void visit_unmatched(const struct walk *w)
 			       plan->balancers[i].name);
 }
 
-/* A set replaces its members with each update, and their standbys stay. */
+/* Reports a shared load balancer address that prevents a handover, and standbys that no plan lists any more. Such
+ * standbys pile up because a VM set replaces its VMs with each update. */
 static void visit_leftovers(const struct walk *w)
 {
 	const struct backups_config *config = &w->backups->config;
@@ -168,6 +178,7 @@ void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan
 	visit_objects(&w);
 }
 
+/* Formats the item @o into the string @ctx, if it is the first item that blocks a failover. */
 static void obstacle_cb(void *ctx, const struct outlook *o)
 {
 	char *ret = ctx, text[4 * BACKUP_TEXT_BYTES_MAX];

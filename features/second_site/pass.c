@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * One pass for one VM: looks at the other site's newest point, and does what the VM's role and request call for. */
+ * Runs one sync pass for one member of a recovery plan.
+ *
+ * The pass loads the member's row, and acts by its role. For an active member, it checks whether the other site has
+ * taken over (S6), or takes a requested backup. For a leaving member, it takes the final backup (S4). For a standby, it
+ * applies the other site's deltas and newest backup (S2, S3), and begins a requested test (S7). Finally it records the
+ * outcome in the row, which answers a waiting job. */
 #include "features/second_site/internal.h"
 
 #include "features/second_site/deltas.h"
@@ -11,18 +16,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PATIENCE_SEC 10 /* of listings, for which a failover may be waiting */
-#define RETRY_FOR    (15 * USEC_PER_SEC)
-#define PATIENT_FOR  (8 * USEC_PER_SEC)
-#define RETRY_AFTER  (500 * USEC_PER_MS)
+#define LIST_TIMEOUT_SEC 10 /* timeout of listings; short, because a failover may be waiting */
+#define RETRY_FOR        (15 * USEC_PER_SEC)
+#define WAIT_FOR_OTHERS  (8 * USEC_PER_SEC)
+#define RETRY_AFTER      (500 * USEC_PER_MS)
 
 uint64_t site_random(void)
 {
 	return random_u64() >> 2 | 1ULL << 62;
 }
 
-/* ---- the row ---- */
+/* ---- reading and committing the member's row ---- */
 
+/* Sets p->leftover for a volume, or p->configured for a VM, from the stored notes. */
 static void read_notes(struct store *store, struct pass *p)
 {
 	struct site_note note = {0};
@@ -42,6 +48,7 @@ static void read_notes(struct store *store, struct pass *p)
 			text_fit(p->configured, sizeof p->configured, note.subject);
 }
 
+/* Loads the member's plan, row and state into the sync pass @arg. Returns -ECANCELED if no plan lists the member. */
 static int load_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -95,7 +102,8 @@ int pass_commit(struct pass *p, struct command_site_put *put, const struct buf *
 	return rc;
 }
 
-static bool has_changed(const struct pass *p)
+/* Returns true if p->row differs from the stored row. */
+static bool row_has_changed(const struct pass *p)
 {
 	struct buf stored = {0}, next = {0};
 	bool differs;
@@ -108,14 +116,16 @@ static bool has_changed(const struct pass *p)
 	return differs;
 }
 
-/* ---- the other site ---- */
+/* ---- finding the other site's newest backup ---- */
 
+/* Returns true if @identity is the ID of this pass's member. */
 static bool is_member(const struct pass *p, const char *identity)
 {
 	return strcmp(identity, p->row.identity[0] ? p->row.identity : p->row.uuid) == 0;
 }
 
-/* Earlier releases cut the name of a volume's repository without a hash. */
+/* Returns true if the repository @source has the member's name. A prefix also matches for a volume, because earlier
+ * releases truncated long names without adding a hash. */
 static bool has_name(const struct pass *p, const struct backup_source *source)
 {
 	const char *name = subject_bare_name(source->vm);
@@ -125,7 +135,8 @@ static bool has_name(const struct pass *p, const struct backup_source *source)
 		strncmp(name, p->view.name, strlen(name)) == 0);
 }
 
-/* A volume has another ID at each site, so only a point tells whose repository the task's is. */
+/* Stores in @ret the ID of the member that the task's repository belongs to. A volume has a different ID at each site,
+ * so its original ID may have to be read from the repository's newest backup, @last. */
 static int identify(struct pass *p, const struct repository_point *last, char ret[UUID_BYTES])
 {
 	int rc;
@@ -145,7 +156,8 @@ static int identify(struct pass *p, const struct repository_point *last, char re
 	return rc;
 }
 
-/* The path of a VM's repository may have a former name. Only its newest point has the present one. */
+/* Returns true if the repository @source may belong to the member, and is worth listing. The path of a VM's repository
+ * may contain a former name of the VM; only the newest backup has the current name. */
 static bool is_candidate(const struct pass *p, const struct backup_source *source)
 {
 	if (site_is_volume(p->row.vm) || subject_kind(source->key.uuid) != SUBJECT_VM)
@@ -155,7 +167,10 @@ static bool is_candidate(const struct pass *p, const struct backup_source *sourc
 	return !p->view.exists || is_member(p, source->key.uuid) || has_name(p, source);
 }
 
-static bool counts(const struct pass *p, const struct repository_point *last, const char *identity)
+/* Returns true if the backup @last, of the member with @identity, should replace p->newest. A backup of a different VM
+ * or volume qualifies if the configuration or a leftover note points to it, or if it has the member's name and is not
+ * older than the member's role. */
+static bool is_better_point(const struct pass *p, const struct repository_point *last, const char *identity)
 {
 	if (last->time < p->newest.time)
 		return false;
@@ -163,7 +178,8 @@ static bool counts(const struct pass *p, const struct repository_point *last, co
 	       (last->time >= p->row.since && (site_is_volume(p->row.vm) || strcmp(last->vm, p->row.vm) == 0));
 }
 
-/* A bucket with versions still lists the path of a deleted repository. */
+/* Returns true if the failure to list @source can be ignored, because the repository is not the member's own and is
+ * deleted or unrelated. A bucket with versioning still lists the path of a deleted repository. */
 static bool may_ignore(const struct pass *p, const struct operation *op, const struct backup_source *source)
 {
 	if (is_member(p, source->key.uuid))
@@ -172,11 +188,13 @@ static bool may_ignore(const struct pass *p, const struct operation *op, const s
 	       (op->task->error.code == -EINVAL && !p->configured[0] && !has_name(p, source));
 }
 
-/* Of the repositories of several members that have had the name, the one with the newest point counts. */
+/* Lists the other site's repository in @directory. If it has the best backup for the member so far, stores that backup
+ * in p->newest and the repository in @ret. If several VMs or volumes have had the member's name, the one with the
+ * newest backup is chosen. */
 static int consider_repository(struct pass *p, const char *directory, struct backup_source *ret)
 {
 	struct operation op = {.task = p->task,
-			       .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC}};
+			       .request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC}};
 	struct backup_source *source = &p->task->spec.source;
 	char path[2 * sizeof op.entries->name], identity[UUID_BYTES];
 	int rc;
@@ -193,7 +211,7 @@ static int consider_repository(struct pass *p, const char *directory, struct bac
 		const struct repository_point *last = &op.points[op.n_points - 1];
 
 		rc = identify(p, last, identity);
-		if (rc == 0 && counts(p, last, identity)) {
+		if (rc == 0 && is_better_point(p, last, identity)) {
 			p->newest = *last;
 			memcpy(p->identity, identity, sizeof p->identity);
 			*ret = *source;
@@ -203,16 +221,18 @@ static int consider_repository(struct pass *p, const char *directory, struct bac
 	return rc;
 }
 
-/* p->newest stays empty if there is none. */
+/* Searches the other site's repositories for the member's newest backup, and stores it in p->newest. The task's source
+ * becomes that backup's repository. p->newest.id stays empty if there is no backup. */
 static int find_newest(struct pass *p)
 {
 	struct task *t = p->task;
 	struct operation op = {.task = t,
-			       .request = {.operation = REPOSITORY_BROWSE, .patience_sec = PATIENCE_SEC},
+			       .request = {.operation = REPOSITORY_BROWSE, .patience_sec = LIST_TIMEOUT_SEC},
 			       .path = p->plan.peer};
 	struct backup_source found = {0};
 	int rc;
 
+	CHECK(!t->is_writer); /* a site never owns a repository of the other site */
 	t->spec.source.key = repository_key(p->plan.target, "");
 	rc = operation_run(&op);
 	for (size_t i = 0; rc == 0 && i < op.n_entries; i++)
@@ -226,7 +246,7 @@ static int find_newest(struct pass *p)
 			     : p->row.role == SITE_STANDBY && !p->row.is_own
 				     ? "back up the configuration there, or delete this standby"
 				     : "take this VM out of the plan and rename it");
-	if (rc < 0) /* no deltas are followed in a repository that may be another member's */
+	if (rc < 0) /* the repository may belong to another member, so do not apply its deltas */
 		p->newest.id[0] = '\0';
 	return rc;
 }
@@ -252,6 +272,7 @@ int pass_open_point(struct pass *p)
 	return 0;
 }
 
+/* Opens the backup p->newest, and records its ID and term in the row as seen. */
 static int open_newest(struct pass *p)
 {
 	int rc;
@@ -265,7 +286,8 @@ static int open_newest(struct pass *p)
 	return 0;
 }
 
-/* S8: replace the newest point, which is open, by the one that the job asks for. The lineage stays the newest one's. */
+/* Replaces the open newest backup by the earlier one that the job selects (S8). p->lineage keeps the term and the
+ * origin of the newest backup. */
 static int open_earlier(struct pass *p)
 {
 	struct task *t = p->task;
@@ -294,16 +316,17 @@ static int open_earlier(struct pass *p)
 	return rc;
 }
 
-/* ---- roles ---- */
+/* ---- the work for each role ---- */
 
-/* S6 */
-static int watch(struct pass *p)
+/* Records the term of the other site's newest backup of an active member. That term reveals a conflict (S6). */
+static int check_for_conflict(struct pass *p)
 {
 	int rc = find_newest(p);
 
 	return rc < 0 || !p->newest.id[0] || strcmp(p->newest.id, p->row.seen) == 0 ? rc : open_newest(p);
 }
 
+/* Stores in @arg the site_disks_format() fingerprint of the member's disks. */
 static int disks_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -314,14 +337,15 @@ static int disks_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* S4 */
-static int release(struct pass *p)
+/* Completes a handover: takes the stopped member's final backup, and only then makes the member a standby (S4). */
+static int complete_handover(struct pass *p)
 {
 	struct command_site_put put = {0};
 	struct store_repository repository = {0};
 	char disks[SITE_DISKS_BYTES];
 	int rc = task_call(p->task, disks_cb, disks);
 
+	CHECK(p->row.role == SITE_LEAVING && p->view.is_stopped); /* S4: nothing writes after the final backup */
 	if (rc == 0)
 		rc = take_point(p->task, p->row.snapshot);
 	if (rc == 0)
@@ -338,7 +362,8 @@ static int release(struct pass *p)
 	return pass_commit(p, &put, NULL);
 }
 
-/* S2 */
+/* Returns true if the other site's newest backup may overwrite the standby (S2). It must have a higher term, or the
+ * same term while the disks hold no writes of this site, or belong to a VM that replaces the member. */
 static bool may_follow(const struct pass *p)
 {
 	const struct site_vm *row = &p->row;
@@ -347,7 +372,8 @@ static bool may_follow(const struct pass *p)
 	       (row->seen_term == row->term && !row->is_own);
 }
 
-/* After a handover it is normal that the other site has nothing newer yet. */
+/* Returns the error that explains why the other site has no usable backup. Returns 0 after a handover, when it is
+ * normal that the other site has nothing newer yet. */
 static int nothing_to_follow(struct pass *p)
 {
 	if (p->view.exists && p->view.is_intact && p->row.is_own && !p->at[0])
@@ -363,7 +389,8 @@ static int nothing_to_follow(struct pass *p)
 		       p->plan.target, p->view.noun);
 }
 
-/* A request applies the definition again, because the plan's networks may have changed. */
+/* Updates the standby from the other site's newest backup, or from the one that a job selects. With @is_requested, even
+ * an unchanged backup's definition is applied again, because the plan's networks may have changed. */
 static int follow_point(struct pass *p, bool is_requested)
 {
 	int rc = 0;
@@ -378,9 +405,10 @@ static int follow_point(struct pass *p, bool is_requested)
 	return rc < 0 ? rc : update_unless_passed(p);
 }
 
-/* Deltas are cheaper than a point that they pass, but a failing one must not hold it back. Only a job waits for all of
- * those after it. */
-static int follow(struct pass *p, bool is_requested)
+/* Brings the standby up to date, from deltas and from the newest backup. Deltas are tried first because they are
+ * cheaper, but a failing delta must not hold back a newer backup. The deltas after that backup are applied here only if
+ * @is_requested, that is, for a waiting job or a missing standby. */
+static int sync_standby(struct pass *p, bool is_requested)
 {
 	int rc = find_newest(p);
 
@@ -392,7 +420,8 @@ static int follow(struct pass *p, bool is_requested)
 	return rc == 0 && is_requested ? follow_catch_up(p, false) : rc;
 }
 
-/* S10: a disk that the other site has detached continues as a member of its own. */
+/* Turns a volume that a standby VM has detached into a standby of its own, if the other site backs that volume up
+ * (S10). Returns 1 on success, so that a new sync pass fills it. */
 static int adopt_leftover(struct pass *p)
 {
 	struct site_note note = {.topic = NOTE_LEFTOVER};
@@ -412,11 +441,12 @@ static int adopt_leftover(struct pass *p)
 	return rc < 0 ? rc : 1;
 }
 
-/* S7 */
+/* Brings the standby up to date, takes the optional snapshot, and commits the role `testing` with the test networks
+ * (S7). */
 static int begin_test(struct pass *p)
 {
 	struct command_site_put put = {.event = "test of the standby has begun"};
-	int rc = follow(p, true);
+	int rc = sync_standby(p, true);
 
 	if (rc != 0)
 		return rc;
@@ -435,8 +465,9 @@ bool pass_takes_point(const struct site_vm *row, bool exists)
 	return exists && (row->role == SITE_LEAVING || (row->role == SITE_ACTIVE && row->request == SITE_COPY));
 }
 
-/* 1: the role or the request has changed since the task was started, or the VM runs. */
-static int act(struct pass *p)
+/* Does the work that the member's role and request call for. Returns 0, an error, or 1 if this pass must end without
+ * recording an outcome: the role or the request has changed, or the VM is still running. */
+static int run_for_role(struct pass *p)
 {
 	if (p->row.role == SITE_TESTING)
 		return 0;
@@ -444,25 +475,27 @@ static int act(struct pass *p)
 	    pass_takes_point(&p->row, p->view.exists) != p->task->is_writer)
 		return 1;
 	if (p->task->is_writer)
-		return p->row.role == SITE_LEAVING ? release(p) : take_point(p->task, "");
+		return p->row.role == SITE_LEAVING ? complete_handover(p) : take_point(p->task, "");
 	if (!p->view.exists)
-		return follow(p, true);
+		return sync_standby(p, true);
 	if (p->row.role == SITE_ACTIVE)
-		return p->leftover[0] ? adopt_leftover(p) : watch(p);
-	return p->row.request == SITE_TEST ? begin_test(p) : test_snapshot_fall_back(p, follow(p, p->row.request != 0));
+		return p->leftover[0] ? adopt_leftover(p) : check_for_conflict(p);
+	return p->row.request == SITE_TEST ? begin_test(p)
+					   : test_snapshot_fall_back(p, sync_standby(p, p->row.request != 0));
 }
 
-/* A new standby is created by the leader, and filled by its primary, which then answers the request. */
-static void conclude(struct pass *p, int rc, uint64_t serial)
+/* Commits the pass's error or success to the row, and marks the request @serial as answered. A standby that the leader
+ * has just created is still blank; its primary answers the request after filling the disks. */
+static void record_outcome(struct pass *p, int rc, uint64_t serial)
 {
 	struct command_site_put put = {.answers = rc == 0 && p->row.is_blank ? 0 : serial};
 
 	text_fit(p->row.error, sizeof p->row.error, rc < 0 ? p->task->error.text : "");
-	if ((put.answers || has_changed(p)) && pass_commit(p, &put, NULL) < 0)
+	if ((put.answers || row_has_changed(p)) && pass_commit(p, &put, NULL) < 0)
 		log_debug("vm %s: state of its recovery plan not recorded: %s", p->row.vm, p->task->error.text);
 }
 
-static bool may_pass(int rc)
+static bool is_transient_error(int rc)
 {
 	return rc == -EAGAIN || rc == PROTO_E_CONFLICT;
 }
@@ -479,13 +512,13 @@ void site_pass_run(struct task *t)
 		*p = (struct pass){.task = t};
 		rc = task_call(t, load_cb, p);
 		serial = p->row.request ? p->row.serial : 0;
-		p->is_patient = serial && clock_boottime() < end - RETRY_FOR + PATIENT_FOR;
+		p->is_patient = serial && clock_boottime() < end - RETRY_FOR + WAIT_FOR_OTHERS;
 		if (rc == 0)
-			rc = act(p);
+			rc = run_for_role(p);
 		point_close(&p->point);
-	} while (serial && may_pass(rc) && clock_boottime() < end && task_sleep(t, RETRY_AFTER) == 0);
+	} while (serial && is_transient_error(rc) && clock_boottime() < end && task_sleep(t, RETRY_AFTER) == 0);
 	if (rc <= 0 && rc != -EREMOTE && rc != -ECANCELED && !t->control.cancel) {
-		conclude(p, rc, serial);
+		record_outcome(p, rc, serial);
 		follow_stream(p);
 	}
 	free(p);

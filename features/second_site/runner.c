@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Decides when this node runs a pass for a VM of a recovery plan. */
+ * Schedules the sync passes of recovery plans on this node, and deletes rows and notes that no plan needs.
+ *
+ * A member's passes run on the primary of its disks: at the plan's interval, or immediately when a job requests one. */
 #include "features/second_site/deltas.h"
 #include "features/second_site/health.h"
 #include "features/second_site/internal.h"
@@ -8,18 +10,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PASSES_MAX   4 /* twice as many if a job waits, so that a long copy does not delay a failover */
-#define PASS_GAP     (100 * USEC_PER_MS)
-#define TIDY_EVERY   (10 * USEC_PER_SEC)
-#define TIDY_MAX     64 /* notes in one entry */
-#define WATCH_RARELY (600 * USEC_PER_SEC)
+/* The limit of concurrent sync passes. It is doubled if a job waits, so that long copies do not delay a failover. */
+#define PASSES_MAX              4
+#define PASS_GAP                (100 * USEC_PER_MS)
+#define TIDY_EVERY              (10 * USEC_PER_SEC)
+#define TIDY_MAX                64 /* the most notes that one log entry deletes */
+#define CONFLICT_CHECK_INTERVAL (600 * USEC_PER_SEC)
 
 struct sites {
 	struct site_plans plans;
-	uint64_t changes, selected; /* store_changes() at the last step, and when no member had to be selected */
+	/* The value of store_changes() at the last step, and when the selected members were last up to date. */
+	uint64_t changes, selected;
 	size_t turn;
-	usec_t started[RECOVERY_PLANS_MAX][RECOVERY_MEMBERS_MAX]; /* the last pass */
-	usec_t next;                                              /* nothing is due before, unless the store changes */
+	usec_t started[RECOVERY_PLANS_MAX][RECOVERY_MEMBERS_MAX]; /* when each member's last sync pass began */
+	usec_t next;                                              /* no pass is due earlier, unless the store changes */
 };
 
 static bool is_pass(const struct task *t)
@@ -27,7 +31,8 @@ static bool is_pass(const struct task *t)
 	return t->run == site_pass_run;
 }
 
-/* False: the VM has a pass, or the pass would be a second writer. */
+/* Returns true if a sync pass for @member may start. It may not if the member already has one, if @limit passes are
+ * busy, or if it would be the second task that writes to the repository @source. */
 static bool may_start(const struct backups *b, const char *member, const struct backup_source *source, bool is_writer,
 		      size_t limit)
 {
@@ -43,6 +48,7 @@ static bool may_start(const struct backups *b, const char *member, const struct 
 	return n < limit;
 }
 
+/* Starts a sync pass for the member @v if may_start() allows it, and returns true if it did. */
 static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v)
 {
 	const struct site_vm *row = &v->row;
@@ -63,7 +69,8 @@ static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan,
 	return true;
 }
 
-/* The leader acts for a VM that does not exist yet, and reports one whose disks no single node leads. */
+/* Returns true if this node runs the sync passes of the member @name, as the primary of its disks. The leader runs them
+ * if the member does not exist yet, or if its disks have no common primary, which it then reports. */
 static bool is_responsible(const struct backups *b, const char *name)
 {
 	node_id_t node = site_node(b->config.store, b->config.node, name);
@@ -71,8 +78,8 @@ static bool is_responsible(const struct backups *b, const char *name)
 	return node ? node == b->config.self : node_leads(b->config.node);
 }
 
-/* The time between the last pass and the next. */
-static usec_t pause_of(const struct recovery_plan_spec *plan, const struct site_view *v)
+/* Returns the time from the start of the member's last sync pass to the next, or USEC_INFINITY if none is needed. */
+static usec_t pass_interval(const struct recovery_plan_spec *plan, const struct site_view *v)
 {
 	bool is_unfinished = v->state == SITE_IS_LEAVING || v->state == SITE_IS_SYNCING;
 	bool follows_deltas = plan->rpo && v->row.role == SITE_STANDBY && v->row.deltas.chain && !v->row.is_own;
@@ -86,7 +93,8 @@ static usec_t pause_of(const struct recovery_plan_spec *plan, const struct site_
 	return v->row.role == SITE_TESTING ? USEC_INFINITY : plan->interval;
 }
 
-/* S6: while the other site reports a standby several times per RPO, it has taken nothing over. */
+/* Returns true if the other site's heartbeats currently report a standby for the active member @v. That site has then
+ * not taken over, so its backups need only rarely be checked for a conflict (S6). */
 static bool is_undisputed(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v)
 {
 	struct site_reports reports;
@@ -98,8 +106,9 @@ static bool is_undisputed(const struct backups *b, const struct recovery_plan_sp
 	       reports.peer.progress.term == v->row.term;
 }
 
-/* Returns whether it has started a pass. */
-static bool consider(struct backups *b, const struct recovery_plan_spec *plan, size_t i, usec_t now)
+/* Starts a sync pass for the member number @i of @plan if one is due, and returns true if it did. Also makes sure that
+ * sites_step() runs again when the member's next pass is due. */
+static bool start_if_due(struct backups *b, const struct recovery_plan_spec *plan, size_t i, usec_t now)
 {
 	struct sites *s = b->sites;
 	usec_t *started = &s->started[plan - s->plans.v][i], pause;
@@ -108,9 +117,9 @@ static bool consider(struct backups *b, const struct recovery_plan_spec *plan, s
 	if (!is_responsible(b, plan->members[i]) || site_plan_of(&s->plans, plan->members[i]) != plan)
 		return false;
 	site_view_load(b->config.store, b->config.node, plan->members[i], &v);
-	pause = pause_of(plan, &v);
-	if (pause < WATCH_RARELY && is_undisputed(b, plan, &v))
-		pause = WATCH_RARELY;
+	pause = pass_interval(plan, &v);
+	if (pause < CONFLICT_CHECK_INTERVAL && is_undisputed(b, plan, &v))
+		pause = CONFLICT_CHECK_INTERVAL;
 	if (pause == USEC_INFINITY)
 		return false;
 	if ((*started == 0 || now >= *started + pause) && start_pass(b, plan, &v))
@@ -120,8 +129,8 @@ static bool consider(struct backups *b, const struct recovery_plan_spec *plan, s
 	return *started == now;
 }
 
-/* The VMs take turns, because the number of passes is limited. */
-static void consider_all(struct backups *b, usec_t now)
+/* Starts the sync passes that are due. The members take turns, because the number of concurrent passes is limited. */
+static void start_due_passes(struct backups *b, usec_t now)
 {
 	struct sites *s = b->sites;
 	size_t first = s->turn, slots = s->plans.n * RECOVERY_MEMBERS_MAX;
@@ -129,7 +138,7 @@ static void consider_all(struct backups *b, usec_t now)
 	for (size_t i = first; i < first + slots; i++) {
 		const struct recovery_plan_spec *plan = &s->plans.v[i % slots / RECOVERY_MEMBERS_MAX];
 
-		if (i % RECOVERY_MEMBERS_MAX < plan->n_members && consider(b, plan, i % RECOVERY_MEMBERS_MAX, now))
+		if (i % RECOVERY_MEMBERS_MAX < plan->n_members && start_if_due(b, plan, i % RECOVERY_MEMBERS_MAX, now))
 			s->turn = i % slots + 1;
 	}
 }
@@ -146,13 +155,13 @@ void sites_step(struct backups *b)
 	if (!s || (s->changes == changes && now < s->next))
 		return;
 	s->changes = changes;
-	s->next = now + USEC_PER_SEC; /* leadership can change without the store */
+	s->next = now + USEC_PER_SEC; /* check again soon: the leader can change without a store change */
 	if (site_plans_refresh(&s->plans, b->config.store))
 		memset(s->started, 0, sizeof s->started);
 	for (struct task *t = b->tasks; t; t = t->next)
 		if (is_pass(t) && !site_plan_of(&s->plans, t->job.object))
 			t->control.cancel = true;
-	consider_all(b, now);
+	start_due_passes(b, now);
 	senders_step(b, &s->plans);
 	channels_step(b, &s->plans);
 }
@@ -176,6 +185,7 @@ bool sites_must_share_link(const struct task *t)
 	return false;
 }
 
+/* Returns true if @note describes a deleted VM, or belongs to a deleted plan and has no lasting effect. */
 static bool is_obsolete(const struct backups_config *config, const struct site_note *note)
 {
 	if (strcmp(note->topic, NOTE_POINT) == 0)
@@ -184,7 +194,8 @@ static bool is_obsolete(const struct backups_config *config, const struct site_n
 	       !store_spec(config->store, SITE_PLAN_KIND, note->plan, NULL);
 }
 
-/* Without b->sites, because the last plan may have been deleted under another leader. */
+/* Appends commands that delete obsolete notes, at most every TIDY_EVERY. It does not rely on b->sites, which is NULL if
+ * the last plan was deleted under another leader. */
 static void tidy_notes(struct backups *b, struct buf *ret)
 {
 	size_t n = 0;
@@ -199,7 +210,8 @@ static void tidy_notes(struct backups *b, struct buf *ret)
 	b->next_tidy = n < TIDY_MAX ? clock_boottime() + TIDY_EVERY : 0;
 }
 
-/* A job selects for itself, and its members must stay. */
+/* Appends the commands that update the members which a plan selects by stack or label. A plan with an active job is
+ * skipped: the job selects the members at its start, and they must not change afterwards (S16). */
 static void select_members(struct backups *b, struct buf *ret)
 {
 	struct store *store = b->config.store;
@@ -215,7 +227,8 @@ static void select_members(struct backups *b, struct buf *ret)
 		s->selected = store_changes(store);
 }
 
-/* The row of a VM that was taken over and deleted keeps a selector from bringing back the other site's version. */
+/* Returns true if the row of the deleted @vm must be kept. This site had taken the VM over, and without the row a
+ * plan's selector would bring back the other site's old version. */
 static bool is_tombstone(const struct backups *b, const char *vm)
 {
 	struct site_vm row;

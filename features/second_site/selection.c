@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A selected member has a note, whose `number` is 1 while the other site's configuration has it as active. */
+ * Maintains the members that a plan selects by stack or label (S16). Each such member has a NOTE_MEMBER note. The
+ * note's `number` is 1 while the other site's configuration shows the VM as active, and otherwise 0. */
 #include "features/second_site/selection.h"
 
 #include "base/container_names.h"
@@ -7,8 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NOTES_MAX 64 /* in one entry */
+#define NOTES_MAX 64 /* the most members that one log entry adds */
 
+/* Returns true if the stacks or labels of @plan match this site's VM @vm. */
 static bool selects(struct store *store, const struct recovery_plan_spec *plan, const char *vm)
 {
 	struct buf stored = {0};
@@ -30,7 +32,8 @@ bool selection_matches(struct store *store, const struct site_plans *plans, cons
 	return false;
 }
 
-/* False: a plan names the VM, or another plan has selected it. */
+/* Loads or initializes the note that makes @vm a selected member of @plan. Returns false if a plan names the VM, or
+ * another plan has selected it. */
 static bool open_note(struct store *store, const struct recovery_plan_spec *plan, const char *vm, struct site_note *ret)
 {
 	bool is_noted = store_site_note(store, NOTE_MEMBER, vm, ret) && strcmp(ret->plan, plan->name) == 0;
@@ -63,15 +66,17 @@ void selection_follow_own(const struct backups_config *config, const struct reco
 		}
 }
 
-/* ---- the other site ---- */
+/* ---- VMs in the other site's configuration ---- */
 
+/* Returns true if @item, which may be NULL, is a VM that the stacks or labels of @plan match. */
 static bool is_selected(const struct recovery_plan_spec *plan, const struct rebuild_item *item)
 {
 	return item && survey_is(item, "vm") &&
 	       recovery_plan_selects(plan, unpack_key(unpack_key(item->definition.root, "vm"), "labels"));
 }
 
-/* The configuration of a lost site still shows the VMs that this one has taken over, and perhaps deleted. */
+/* Returns true if @plan selects the VM @item, and that VM is active at the other site. The terms are compared because a
+ * lost site's configuration still shows the VMs that this site has since taken over, and perhaps deleted. */
 static bool is_active_there(struct store *store, const struct recovery_plan_spec *plan, const struct rebuild_item *item)
 {
 	uint64_t term = 0;
@@ -84,7 +89,6 @@ static bool is_active_there(struct store *store, const struct recovery_plan_spec
 	return term >= row.term || !definition_has_text(item->definition.root, "uuid", row.uuid);
 }
 
-/* If everything is gone at once, the standbys may be what is left of it, so they stay available for a failover. */
 int selection_follow_peer_cb(struct task *t, void *carry)
 {
 	struct store *store = t->backups->config.store;
@@ -108,6 +112,7 @@ int selection_follow_peer_cb(struct task *t, void *carry)
 			continue;
 		store_site_vm(store, note.subject, &row);
 		note.number = 0;
+		/* If all selected VMs are gone, the standbys may be their only copy, and stay members. */
 		if (n_active > 0 && row.role == SITE_STANDBY && !row.is_own && !is_selected(c->plan, item))
 			site_note_delete(&note, &t->effect);
 		else
@@ -116,8 +121,9 @@ int selection_follow_peer_cb(struct task *t, void *carry)
 	return 0;
 }
 
-/* ---- gaps ---- */
+/* ---- VMs that a plan misses ---- */
 
+/* Stores the name of the stack of @vm in @ret. Returns false if the VM is in no stack. */
 static bool read_stack(struct store *store, const char *vm, char ret[NAME_BYTES_MAX])
 {
 	struct buf stored = {0};
@@ -131,6 +137,7 @@ static bool read_stack(struct store *store, const char *vm, char ret[NAME_BYTES_
 	return has;
 }
 
+/* Returns true if @plan names a VM of the same stack as @vm. */
 static bool names_sibling(struct store *store, const struct recovery_plan_spec *plan, const char *vm)
 {
 	char own[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
@@ -143,7 +150,6 @@ static bool names_sibling(struct store *store, const struct recovery_plan_spec *
 	return false;
 }
 
-/* A service that is older than the plan was left out on purpose. */
 void selection_find_gaps(const struct backups_config *config, const struct site_plans *plans,
 			 const struct recovery_plan_spec *plan, selection_visit visit, void *ctx)
 {

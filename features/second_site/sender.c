@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Sends chains of deltas: marks the disks, has kedge-backup store what was written, and reads the standby's reports.
+ * Sends the deltas of one active member. In each period, it marks the disks, has kedge-backup upload the sectors
+ * written since the previous mark, and reads the standby's reports.
  *
  * The next mark follows the upload, so a slow link only makes the deltas larger. Any failure after a mark ends the
- * chain (D2). The next one begins at the newest point. */
+ * chain of deltas (D2). The next chain begins at the newest backup, its *base*. */
 #include "features/second_site/sender.h"
 
 #include <errno.h>
@@ -12,20 +13,20 @@
 #include <string.h>
 #include <unistd.h>
 
-#define NAP_STEP        (20 * USEC_PER_MS)
+#define SLEEP_STEP      (20 * USEC_PER_MS)
 #define RESTART_AFTER   (2 * USEC_PER_SEC)
-#define DRIFT_SHARE     1000 /* two clocks run apart by less than this */
+#define DRIFT_SHARE     1000 /* the sites' clocks drift apart by less than 1/1000 of the elapsed time */
 #define EXPIRES_AT_ONCE 2
 #define KEPT_MIN        4
-#define KEPT_DEFAULT    (2 * 86400 * USEC_PER_SEC) /* without a policy */
-#define WAITS_MAX       2 /* reports that wait for a delta which was sent; then it is lost or damaged */
+#define KEPT_DEFAULT    (2 * 86400 * USEC_PER_SEC) /* how long deltas are kept without a backup policy */
+#define WAITS_MAX       2 /* after this many "overdue" reports, a sent delta counts as lost or damaged */
 
-/* What the other site has last reported. */
+/* The other site's last report about the standby. */
 struct standby {
 	bool has_heartbeats;
 	struct site_progress progress;
 	usec_t clock;
-	usec_t received; /* boot time; 0: @clock is unknown */
+	usec_t received; /* the boot time at which @clock arrived; 0: @clock is unknown */
 	unsigned waits;
 };
 
@@ -33,38 +34,39 @@ struct chain {
 	struct sender *sender;
 	struct operation op;
 	struct repository_delta delta, stored;
-	struct repository_delta head; /* without a chain once it is written */
+	struct repository_delta head; /* the head to write; its `chain` is 0 once it is written */
 	size_t n_disks;
-	uint64_t revision; /* of the VM's definition */
+	uint64_t revision; /* the revision of the VM's definition at the last mark */
 
 	struct mark_request request;
 	struct mark_result mark;
 	bool is_begun, is_done;
-	usec_t begun; /* boot time */
+	usec_t begun; /* the boot time at which the current mark began */
 
-	bool is_idle; /* the mark has needed no delta */
-	usec_t next;  /* boot time */
+	bool is_idle; /* nothing was written before the current mark, so no delta was stored */
+	usec_t next;  /* the boot time of the next mark */
 
 	struct standby standby;
-	uint64_t behind_newest, expirable; /* the last deltas that precede the next point, and the newest one */
+	/* Deltas up to @expirable may be deleted. Those up to @behind_newest may be once another backup exists. */
+	uint64_t behind_newest, expirable;
 };
 
-/* ---- on the loop ---- */
+/* ---- functions that run on the event loop ---- */
 
-static void want_point(struct sender *s)
+static void request_backup(struct sender *s)
 {
 	s->wants_point = clock_cluster();
 }
 
-static void want_repair(struct sender *s)
+static void request_repair_backup(struct sender *s)
 {
 	s->repairs++;
-	want_point(s);
+	request_backup(s);
 }
 
 static int want_repair_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
-	want_repair(CONTAINER_OF(t, struct sender, task));
+	request_repair_backup(CONTAINER_OF(t, struct sender, task));
 	return 0;
 }
 
@@ -82,7 +84,7 @@ struct survey {
 	uint64_t revision;
 };
 
-/* -ECANCELED: the sender is about to be cancelled. */
+/* Reads the member's row, disks and repository into @ret. Returns -ECANCELED if this sender is outdated. */
 static int survey(struct sender *s, struct survey *ret)
 {
 	const struct backups_config *config = &s->task.backups->config;
@@ -106,16 +108,16 @@ static int survey(struct sender *s, struct survey *ret)
 	return 0;
 }
 
-static bool has_base(const struct survey *v)
+static bool newest_is_base(const struct survey *v)
 {
 	return strcmp(v->repository.base, v->repository.newest_point) == 0;
 }
 
-/* Whether the base has exactly the disks that deltas would have. */
+/* Loads the base backup's mark tokens into @ret. Returns true if it has exactly the disks that deltas would have. */
 static bool load_tokens(const struct task *t, const struct survey *v, struct mark_base *ret)
 {
 	struct buf state = {0}, tokens = {0};
-	bool fits = has_base(v);
+	bool fits = newest_is_base(v);
 
 	store_repository_state(t->backups->config.store, &t->spec.source.key, &state, &tokens);
 	memset(ret, 0, VM_DISKS_MAX * sizeof *ret);
@@ -127,7 +129,8 @@ static bool load_tokens(const struct task *t, const struct survey *v, struct mar
 	return fits;
 }
 
-/* D1: waits for a base. A standby follows no point of an earlier term. */
+/* Waits for a backup that can be the base of a new chain, and chooses the chain's number (D1). The backup must be from
+ * the current term, because a standby applies no backup of an earlier term. */
 static int base_cb(struct task *t, void *arg)
 {
 	struct chain *c = arg;
@@ -143,8 +146,8 @@ static int base_cb(struct task *t, void *arg)
 	    v.repository.newest < s->wants_point)
 		return CALL_AGAIN;
 	if (!load_tokens(t, &v, c->request.bases[0])) {
-		want_repair(s);
-		return has_base(&v) || s->repairs == 1
+		request_repair_backup(s);
+		return newest_is_base(&v) || s->repairs == 1
 			       ? CALL_AGAIN
 			       : err_set(&t->error, -EAGAIN,
 					 "deltas need a point without lost blocks; run kedge volume verify");
@@ -160,8 +163,8 @@ static int base_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* From here on, points are placed in this chain. 0 ends it. */
-static int enter_cb(struct task *t, void *arg)
+/* Makes the number at @arg the running chain, in which new backups record their position. 0 ends the chain. */
+static int set_chain_cb(struct task *t, void *arg)
 {
 	struct sender *s = CONTAINER_OF(t, struct sender, task);
 
@@ -177,7 +180,7 @@ static void close_views(struct mark_result *mark)
 	mark->n_disks = 0;
 }
 
-/* When kedged stops, the thread no longer waits, and its chain is gone. */
+/* Receives the result of a mark. If kedged is stopping, the thread has freed its chain, so the views are closed. */
 static void marked_cb(void *ctx, const struct mark_result *result)
 {
 	struct sender *s = ctx;
@@ -192,13 +195,14 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	s->marking->is_done = true;
 }
 
-/* D7: a point's mark follows the commit of the point before. D3: a base with other disks is not announced. */
+/* Makes the deltas name a new backup, unless it has other disks than the chain (D3). Deltas marked before the previous
+ * backup was committed are older than the new backup, and may then be deleted (D7). */
 static void note_newest(struct chain *c, const struct survey *v)
 {
 	struct mark_base tokens[VM_DISKS_MAX];
 
 	if (strcmp(c->delta.newest, v->repository.newest_point) == 0 ||
-	    (has_base(v) && !load_tokens(&c->sender->task, v, tokens)))
+	    (newest_is_base(v) && !load_tokens(&c->sender->task, v, tokens)))
 		return;
 	memcpy(c->delta.newest, v->repository.newest_point, sizeof c->delta.newest);
 	if (c->expirable < c->behind_newest)
@@ -206,7 +210,7 @@ static void note_newest(struct chain *c, const struct survey *v)
 	c->behind_newest = c->delta.number > 0 ? c->delta.number - 1 : 0;
 }
 
-/* D7: the deltas must not fill the target while points fail. */
+/* Lets deltas expire by age, so that they do not fill the target while backups fail (D7). */
 static void note_oldest(struct chain *c)
 {
 	const struct task *t = &c->sender->task;
@@ -218,15 +222,17 @@ static void note_oldest(struct chain *c)
 		c->expirable = c->delta.number - kept;
 }
 
+/* Starts a mark of the member's disks, and returns CALL_AGAIN. Requests a backup if the VM's definition has changed. */
 static int begin_mark(struct chain *c, const struct survey *v)
 {
 	const struct store_vm *vm = v->subject.vm;
 	struct task *t = &c->sender->task;
 
+	CHECK(c->sender->chain == c->delta.chain); /* D3: backups count this mark as part of the same chain */
 	if (vm && migration_is_active(&vm->migration) && vm->migration.state != MIGRATION_QUEUED)
 		return err_set(&t->error, -EBUSY, "no deltas are sent during a live migration");
 	if (v->revision != c->revision && v->row.role == SITE_ACTIVE)
-		want_point(c->sender);
+		request_backup(c->sender);
 	c->revision = v->revision;
 	note_newest(c, v);
 	note_oldest(c);
@@ -242,7 +248,8 @@ static int begin_mark(struct chain *c, const struct survey *v)
 	return CALL_AGAIN;
 }
 
-/* -EBUSY: there is no mark, and the chain can continue. -ESTALE: the disks are not those of its base. */
+/* Marks the disks for the next delta, and waits for the result. Returns -EBUSY if no mark was taken; the chain can then
+ * continue. Returns -ESTALE if the disks no longer match the chain's base. */
 static int mark_cb(struct task *t, void *arg)
 {
 	struct chain *c = arg;
@@ -259,18 +266,18 @@ static int mark_cb(struct task *t, void *arg)
 		return begin_mark(c, &v);
 	if (c->mark.rc < 0)
 		return err_set(&t->error, -EBUSY, "%s", c->mark.text);
-	if (c->mark.wall <= c->delta.time) /* D4 orders the deltas of a chain by their times */
+	if (c->mark.wall <= c->delta.time) /* D4: the times of a chain's deltas must rise */
 		return err_set(&t->error, -EAGAIN, "the cluster's clock was set back");
 	fits = c->mark.n_disks == c->n_disks && v.skipped == c->sender->skipped;
 	for (size_t i = 0; fits && i < c->n_disks; i++)
 		fits = !c->mark.views[0][i].is_full || (v.skipped >> i & 1);
 	if (fits)
 		return 0;
-	want_point(c->sender);
+	request_backup(c->sender);
 	return err_set(&t->error, -ESTALE, "its disks have changed, and the deltas wait for a new point");
 }
 
-/* H2: the number of an empty delta is used again, unless a point needs it. */
+/* Skips an empty delta, whose number is then reused, unless it is the first after a backup or in the chain (H2). */
 static int skip_cb(struct task *t KEDGE_UNUSED, void *arg)
 {
 	struct chain *c = arg;
@@ -287,6 +294,7 @@ static int reports_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Updates the struct standby @arg from the other site's last heartbeat. */
 static int standby_cb(struct task *t, void *arg)
 {
 	const struct sender *s = CONTAINER_OF(t, struct sender, task);
@@ -310,7 +318,7 @@ static int row_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* ---- in the task's thread ---- */
+/* ---- functions that run in the task's thread ---- */
 
 int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *error)
 {
@@ -334,6 +342,7 @@ int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *er
 	return rc;
 }
 
+/* Records the task's error in the member's row, unless the task was cancelled. */
 static void record_error(struct task *t)
 {
 	const struct err cause = t->error;
@@ -342,7 +351,7 @@ static void record_error(struct task *t)
 		log_debug("%s: error of its deltas not recorded: %s", t->job.object, t->error.text);
 }
 
-/* A site without heartbeats writes a receipt for each member. */
+/* Updates c->standby from the receipt that a site without heartbeats writes for each member (H3). */
 static int read_receipt(struct chain *c)
 {
 	struct repository_step step = {.action = DELTA_GET_RECEIPT, .delta = c->delta};
@@ -361,7 +370,7 @@ static int read_receipt(struct chain *c)
 	return 0;
 }
 
-/* D6: a standby that keeps waiting for a delta which was sent gets a point. */
+/* Reads the standby's last report. Requests a backup if the standby keeps waiting for a delta that was sent (D6). */
 static int read_standby(struct chain *c)
 {
 	const struct site_progress before = c->standby.progress, *now = &c->standby.progress;
@@ -383,12 +392,15 @@ static int read_standby(struct chain *c)
 	return ++c->standby.waits == WAITS_MAX ? task_call(t, want_repair_cb, NULL) : 0;
 }
 
-/* D5: the standby's clock was read before its report arrived. */
-static void describe(struct chain *c)
+/* Fills in the number, the times and the disk sizes of the next delta. `reader_time` is a lower bound for the mark's
+ * time on the standby's clock, because that clock was read before its report arrived (D5). */
+static void describe_delta(struct chain *c)
 {
 	struct repository_delta *d = &c->delta;
 	usec_t elapsed = c->begun - c->standby.received;
 
+	CHECK(c->mark.wall > d->time);        /* D4: times rise within a chain */
+	CHECK(c->mark.n_disks == c->n_disks); /* D1: a chain has the disks of its base */
 	d->number++;
 	d->time = c->mark.wall;
 	d->reader_time = c->standby.received ? c->standby.clock + elapsed - elapsed / DRIFT_SHARE : 0;
@@ -396,13 +408,16 @@ static void describe(struct chain *c)
 		at += (size_t)snprintf(d->sizes + at, sizeof d->sizes - at, "%" PRIu64 " ", c->mark.disks[i].size);
 }
 
-/* H2: an empty delta is stored only if it tells the standby more than the time. */
+/* Uploads the delta. With heartbeats, an empty delta is skipped unless it announces a new backup or size (H2). */
 static int store_delta(struct chain *c)
 {
 	bool may_skip = c->standby.has_heartbeats && strcmp(c->delta.newest, c->stored.newest) == 0 &&
 			strcmp(c->delta.sizes, c->stored.sizes) == 0;
 	struct repository_step step = {.action = may_skip ? DELTA_SEND_CHANGES : DELTA_SEND, .delta = c->delta};
-	int rc = operation_step(&c->op, &step);
+	int rc;
+
+	CHECK(c->delta.number > c->stored.number); /* D2: a stored delta's number is never used again */
+	rc = operation_step(&c->op, &step);
 
 	if (rc == 0 && may_skip && step.delta.bytes == 0) {
 		rc = task_call(&c->sender->task, skip_cb, c);
@@ -418,11 +433,12 @@ static int store_delta(struct chain *c)
 	return 0;
 }
 
+/* Passes the views of the last mark to kedge-backup, and uploads their changes as the next delta. */
 static int send_delta(struct chain *c)
 {
 	int rc = 0;
 
-	describe(c);
+	describe_delta(c);
 	c->request.follows = c->mark.id;
 	for (size_t i = 0; rc == 0 && i < c->n_disks; i++) {
 		const struct mark_view *view = &c->mark.views[0][i];
@@ -438,6 +454,7 @@ static int send_delta(struct chain *c)
 	return rc < 0 ? rc : store_delta(c);
 }
 
+/* Deletes up to EXPIRES_AT_ONCE deltas that are no longer needed (D7). @expired counts the chain's deleted deltas. */
 static int expire(struct chain *c, uint64_t *expired)
 {
 	struct repository_step step = {
@@ -451,13 +468,13 @@ static int expire(struct chain *c, uint64_t *expired)
 	return rc;
 }
 
-static void nap(const struct sender *s, usec_t end)
+static void sleep_until_due(const struct sender *s, usec_t end)
 {
 	while (!s->task.control.cancel && !s->is_urgent && clock_boottime() < end)
-		(void)usleep(NAP_STEP);
+		(void)usleep(SLEEP_STEP);
 }
 
-/* An idle member is marked just before each heartbeat, by the leader's clock. */
+/* Commits the last mark for the next heartbeat. An idle member's next mark is set to just before a heartbeat. */
 static int report_mark(struct chain *c)
 {
 	const struct repository_delta *d = &c->delta;
@@ -488,6 +505,7 @@ static int record_success(struct chain *c)
 	return rc < 0 ? rc : deltas_record(&c->sender->task, 0, has_receipt ? standby->progress.time : 0, "");
 }
 
+/* Marks the disks and sends one delta. Returns 0 if the chain can continue, even if no mark was possible. */
 static int send_next(struct chain *c)
 {
 	struct task *t = &c->sender->task;
@@ -508,7 +526,8 @@ static int send_next(struct chain *c)
 	return 0;
 }
 
-/* The head always has the same name. Chains that keep failing before their first delta must not overwrite it. */
+/* Writes the head, which names the chain and its base, once per chain and only if @is_due. The head has a fixed name,
+ * so chains that keep failing before their first delta must not overwrite it. */
 static int put_head(struct chain *c, bool is_due)
 {
 	struct repository_step step = {.action = DELTA_PUT_HEAD, .delta = c->head};
@@ -519,6 +538,7 @@ static int put_head(struct chain *c, bool is_due)
 	return operation_step(&c->op, &step);
 }
 
+/* Waits for a base backup, starts kedge-backup, and commits the number of the new chain (D1). */
 static int begin_chain(struct chain *c)
 {
 	struct task *t = &c->sender->task;
@@ -529,13 +549,14 @@ static int begin_chain(struct chain *c)
 	if (rc == 0)
 		rc = operation_await_ready(&c->op);
 	if (rc == 0)
-		rc = task_call(t, enter_cb, &c->delta.chain);
+		rc = task_call(t, set_chain_cb, &c->delta.chain);
 	if (rc == 0)
 		rc = deltas_record(t, c->delta.chain, 0, NULL);
 	c->head = c->delta;
 	return rc;
 }
 
+/* Sends one chain of deltas until an error ends it, and records that error. @c still holds the previous chain. */
 static void run_chain(struct sender *s, struct chain *c)
 {
 	struct task *t = &s->task;
@@ -558,10 +579,10 @@ static void run_chain(struct sender *s, struct chain *c)
 		if (rc == 0)
 			rc = expire(c, &expired);
 		if (rc == 0)
-			nap(s, c->next);
+			sleep_until_due(s, c->next);
 	}
 	operation_close(&c->op);
-	if (task_call(t, enter_cb, &(uint64_t){0}) == 0)
+	if (task_call(t, set_chain_cb, &(uint64_t){0}) == 0)
 		record_error(t);
 }
 

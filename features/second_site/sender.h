@@ -7,27 +7,28 @@
 #include "features/second_site/deltas.h"
 #include "features/second_site/heartbeat.h"
 
-/* The loop reads and writes it; the thread only through task_call(), unless a member is constant or atomic. */
+/* The state of a sender. The loop reads and writes it. The task's thread does so only through task_call(), except for
+ * constant and atomic fields. */
 struct sender {
-	struct task task; /* first, because task_free() frees the sender; its job's object is the member */
+	struct task task; /* must be first: task_free() frees the whole sender; job.object names the member */
 	usec_t period, idle_period;
 	char peer[CLUSTER_ID_BYTES];
 	uint64_t term, target_revision;
 
-	uint64_t chain;   /* 0: none is running */
-	uint64_t marked;  /* the number of the last mark */
-	uint64_t placed;  /* the place of the last point; the next delta is sent even if it is empty */
-	usec_t peer_time; /* of the last heartbeat, by its sender's clock */
-	usec_t heard;     /* the boot time at which that appeared; 0: before the sender */
+	uint64_t chain;   /* the number of the running delta chain; 0: none */
+	uint64_t marked;  /* the delta number of the last mark */
+	uint64_t placed;  /* the last delta before the last backup; the next one is sent even if empty */
+	usec_t peer_time; /* when the peer sent its last heartbeat, by the peer's clock */
+	usec_t heard;     /* the boot time at which that heartbeat arrived; 0: before the sender started */
 	uint32_t skipped;
-	usec_t wants_point; /* one whose mark is not earlier than this */
-	unsigned repairs;   /* points that it has asked for since the deltas last worked */
+	usec_t wants_point; /* the sender needs a backup taken at this cluster time or later */
+	unsigned repairs;   /* the number of backups requested since the deltas last worked */
 	_Atomic uint64_t sent;
-	_Atomic bool is_urgent; /* the next mark is due now */
-	struct chain *marking;  /* while a mark is in progress */
+	_Atomic bool is_urgent; /* take the next mark now, without waiting for the period */
+	struct chain *marking;  /* receives the result of the mark that is in progress */
 };
 
-/* The `run` of its task. */
+/* Runs the task of a sender: sends one chain of deltas after another, until the task is cancelled. */
 void sender_run(struct task *t);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Keeps a sender running for each active member that this node leads, and relates their deltas to the points. */
+ * Keeps a delta sender running for each active member whose primary is this node, and coordinates the senders with the
+ * members' backups. */
 #include "features/second_site/sender.h"
 
 #include "base/backoff.h"
@@ -18,7 +19,8 @@ bool senders_manage(const struct task *t)
 	return t->run == sender_run;
 }
 
-static struct sender *find(const struct backups *b, const struct repository_key *key)
+/* Returns this node's sender for the repository @key, or NULL. */
+static struct sender *find_sender(const struct backups *b, const struct repository_key *key)
 {
 	for (struct task *t = b->tasks; t; t = t->next)
 		if (senders_manage(t) && strcmp(t->spec.source.key.uuid, key->uuid) == 0 &&
@@ -27,11 +29,11 @@ static struct sender *find(const struct backups *b, const struct repository_key 
 	return NULL;
 }
 
-/* ---- which run ---- */
+/* ---- starting and cancelling senders ---- */
 
-/* The constant members of the sender that @member needs on this node. False: it needs none. */
-static bool describe(const struct backups *b, const struct recovery_plan_spec *plan, const char *member,
-		     struct sender *ret)
+/* Initializes in @ret the sender that @member needs on this node. Returns false if it needs none. */
+static bool init_sender(const struct backups *b, const struct recovery_plan_spec *plan, const char *member,
+			struct sender *ret)
 {
 	const struct backups_config *config = &b->config;
 	struct store_resource target;
@@ -54,17 +56,18 @@ static bool describe(const struct backups *b, const struct recovery_plan_spec *p
 	return v.exists && v.row.role <= SITE_LEAVING;
 }
 
+/* Returns true if the sender @s is still needed, and its plan, term and target are unchanged. */
 static bool is_current(const struct backups *b, const struct site_plans *plans, const struct sender *s)
 {
 	const char *member = s->task.job.object;
 	struct sender wanted;
 
-	return describe(b, site_plan_of(plans, member), member, &wanted) &&
-	       find(b, &wanted.task.spec.source.key) == s && wanted.period == s->period && wanted.term == s->term &&
-	       wanted.target_revision == s->target_revision && strcmp(wanted.peer, s->peer) == 0;
+	return init_sender(b, site_plan_of(plans, member), member, &wanted) &&
+	       find_sender(b, &wanted.task.spec.source.key) == s && wanted.period == s->period &&
+	       wanted.term == s->term && wanted.target_revision == s->target_revision &&
+	       strcmp(wanted.peer, s->peer) == 0;
 }
 
-/* D5. A heartbeat from before the sender may have the time of a former peer. */
 void senders_listen(struct backups *b)
 {
 	for (struct task *t = b->tasks; t; t = t->next) {
@@ -74,6 +77,7 @@ void senders_listen(struct backups *b)
 		if (!s)
 			continue;
 		store_site_reports(b->config.store, t->job.object, &reports);
+		/* Ignore the first heartbeat: it predates the sender, and may have the time of a former peer. */
 		if (reports.sent != s->peer_time)
 			s->heard = reports.sent && s->peer_time != USEC_INFINITY ? clock_boottime() : 0;
 		s->peer_time = reports.sent;
@@ -90,29 +94,33 @@ void senders_step(struct backups *b, const struct site_plans *plans)
 	for (const struct recovery_plan_spec *plan = plans->v; plans->n > 0 && plan < plans->v + plans->n; plan++)
 		for (size_t i = 0; plan->rpo && i < plan->n_members; i++)
 			if (site_plan_of(plans, plan->members[i]) == plan &&
-			    describe(b, plan, plan->members[i], &wanted) && !find(b, &wanted.task.spec.source.key))
+			    init_sender(b, plan, plan->members[i], &wanted) &&
+			    !find_sender(b, &wanted.task.spec.source.key))
 				task_start(b, memcpy(xcalloc(1, sizeof wanted), &wanted, sizeof wanted));
 	senders_listen(b);
 }
 
-/* ---- points ---- */
+/* ---- coordination with backups ---- */
 
-/* Points that do not help would crowd out the history, and hide ransomware from the check. */
-static usec_t pause_of(const struct sender *s)
+/* Returns the minimum time between backups that the sender requests. It grows while they do not repair the deltas (D6),
+ * because many backups would crowd out the history and hide ransomware from the check. */
+static usec_t backup_interval(const struct sender *s)
 {
 	return s->repairs > 1 ? backoff_delay(REPAIR_FIRST, REPAIR_MAX, s->repairs - 2) : POINTS_APART;
 }
 
 bool senders_want_point(const struct backups *b, const struct repository_key *key)
 {
-	const struct sender *s = find(b, key);
+	const struct sender *s = find_sender(b, key);
 	const struct store_repository *row = s ? backup_plan_row(&b->plan, key) : NULL;
 
 	return s && s->wants_point > row->newest &&
 	       backup_age(row->attempted, clock_cluster()) >=
-		       pause_of(s) + backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
+		       backup_interval(s) + backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
 }
 
+/* Returns the last chain number committed to the row of the member that @source backs up. Returns 0 if there is none,
+ * or if the target is the built-in storage. */
 static uint64_t recorded_chain(const struct backups *b, const struct backup_source *source)
 {
 	struct store_volume v;
@@ -127,18 +135,16 @@ static uint64_t recorded_chain(const struct backups *b, const struct backup_sour
 	return store_target_is_builtin(source->key.target) ? 0 : row.sending.chain;
 }
 
-/* The node that prunes is the one that sends. */
 uint64_t senders_first_chain(const struct backups *b, const struct backup_source *source)
 {
 	uint64_t chain = recorded_chain(b, source);
 
-	return chain && !find(b, &source->key) ? chain + 1 : chain;
+	return chain && !find_sender(b, &source->key) ? chain + 1 : chain;
 }
 
-/* The marks of a subject are reported in the order of their instants. */
 void senders_place_point(const struct task *t, struct repository_delta *ret)
 {
-	struct sender *s = find(t->backups, &t->spec.source.key);
+	struct sender *s = find_sender(t->backups, &t->spec.source.key);
 	struct store_repository row;
 
 	*ret = (struct repository_delta){.chain = recorded_chain(t->backups, &t->spec.source), .number = DELTAS_ENDED};
@@ -153,15 +159,16 @@ void senders_place_point(const struct task *t, struct repository_delta *ret)
 
 void senders_compare_skipped(const struct task *t, uint32_t skipped, struct repository_delta *place)
 {
-	const struct sender *s = find(t->backups, &t->spec.source.key);
+	const struct sender *s = find_sender(t->backups, &t->spec.source.key);
 
 	if (!s || s->chain != place->chain || s->skipped != skipped)
 		place->number = DELTAS_ENDED;
 }
 
+/* Returns CALL_YES if the sender has yet to upload the first delta after the position @arg. */
 static int is_pending_cb(struct task *t, void *arg)
 {
-	const struct sender *s = find(t->backups, &t->spec.source.key);
+	const struct sender *s = find_sender(t->backups, &t->spec.source.key);
 	const struct repository_delta *place = arg;
 
 	return s && s->chain == place->chain && place->number != DELTAS_ENDED && s->sent <= place->number ? CALL_YES

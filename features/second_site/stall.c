@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Derives a member's stall from what the node with its disks has reported. */
+ * Determines why a member's sync pass is stalled, from the status reports of the node with its disks. */
 #include "features/second_site/stall.h"
 
 #include "agent/node/risk.h"
@@ -12,7 +12,8 @@ static void explain_space(const char *verb, const char *node, const char *pool, 
 		       verb, node, pool[0] ? " in pool " : "", pool);
 }
 
-/* A full disk of another replica does not matter: that replica falls out of sync. */
+/* Describes in @ret why @host, the primary of @disk, cannot write to it, if that is so. A full disk on another node
+ * does not stall the write: that node's replica just falls out of sync. */
 static void find_in_disk(const struct node *node, const struct store_volume *disk, const char *host,
 			 struct site_stall *ret)
 {

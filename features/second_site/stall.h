@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Why the pass of a member makes no progress. Such a pass waits instead of failing, so its row has no error. */
+ * Explains why a member's sync pass *stalls*: it makes no progress, because its node is down or a write waits. Such a
+ * pass does not fail, so the member's row shows no error. */
 #ifndef KEDGE_BACKUP_SITE_STALL_H
 #define KEDGE_BACKUP_SITE_STALL_H
 
 #include "features/second_site/site.h"
 
 struct site_stall {
-	char text[BACKUP_TEXT_BYTES_MAX]; /* the cause and the remedy; "": there is none */
-	bool is_certain;                  /* otherwise a disk is full, but no write waits for it yet */
+	char text[BACKUP_TEXT_BYTES_MAX]; /* the cause and the remedy; "": no stall */
+	bool is_certain;                  /* false with a text: a disk is full, but no write waits yet */
 };
 
-/* [loop] Only the leader can tell. An active member stalls only if its node is down. */
+/* [loop] Finds out whether the sync pass of the member @v is stalled. On any node but the leader, the result is empty.
+ * An active member stalls only if its node is down. */
 void site_find_stall(struct store *store, struct node *node, const struct site_view *v, struct site_stall *ret);
 
 #endif

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Saves a standby in the built-in storage before a test, and returns to that if the target is lost (S7). */
+ * Saves a standby's disks in the built-in storage before a test (S7). If the update after the test fails, for example
+ * because the target is lost, the disks are restored from that snapshot. Meanwhile, the `origin` of the standby's row
+ * names the backup that the snapshot holds. */
 #include "features/snapshots/builtin.h"
 #include "features/second_site/internal.h"
 
@@ -7,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Returns true if the standby's disks hold no complete backup, and a snapshot was taken before its test. */
 static bool may_revert(const struct site_vm *row)
 {
 	return row->role >= SITE_STANDBY && !row->is_own && !row->point[0] && row->origin[0];
@@ -20,7 +23,8 @@ bool sites_need_snapshot(struct store *store, const char *vm)
 	return row.request == SITE_TEST || may_revert(&row);
 }
 
-/* The snapshot is named after the other site's @point. */
+/* Points the task at the member's repository in the built-in storage. Stores in @ret_name the name of the snapshot that
+ * holds the other site's backup @point. */
 static void use_builtin(struct pass *p, const char *point, char ret_name[NAME_BYTES_MAX])
 {
 	struct backup_source *source = &p->task->spec.source;
@@ -36,6 +40,7 @@ int test_snapshot_take(struct pass *p)
 	char name[NAME_BYTES_MAX];
 	int rc;
 
+	CHECK(p->row.point[0] && !p->row.is_own); /* S7: the snapshot stands for a backup of the other site */
 	use_builtin(p, p->row.point, name);
 	rc = take_point(p->task, name);
 	p->task->gen = 0;
@@ -45,6 +50,7 @@ int test_snapshot_take(struct pass *p)
 	return 0;
 }
 
+/* Restores the standby from the snapshot taken before its test. Does nothing if that snapshot is gone. */
 static int revert(struct pass *p)
 {
 	char name[NAME_BYTES_MAX];
@@ -61,7 +67,7 @@ static int revert(struct pass *p)
 		return rc;
 	memcpy(p->newest.id, p->row.origin, sizeof p->newest.id);
 	p->newest.time = p->row.point_time;
-	p->plan.n_networks = 0; /* the definition already has this site's networks */
+	p->plan.n_networks = 0; /* map no networks: the snapshot's definition already has this site's */
 	return update_standby(p);
 }
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Gives an object of the other site this site's networks and addresses, and drops what names that site's hardware. */
+ * Adapts the spec of an object from the other site to this site. It maps networks and addresses as the plan says, and
+ * drops references to the other site's nodes and devices. */
 #include "features/second_site/objects.h"
 
 #include <errno.h>
 #include <string.h>
 
+/* Returns the plan's mapping for the network @name. A missing name means `lan`. */
 static struct network_mapping mapping_of(const struct carry *c, const struct msgpack_object *name)
 {
 	char network[NAME_BYTES_MAX] = "lan";
@@ -13,7 +15,8 @@ static struct network_mapping mapping_of(const struct carry *c, const struct msg
 	return recovery_plan_mapping(c->plan, network);
 }
 
-/* A subnet never changes. Where that of the other site is taken, this one chooses another. */
+/* Packs the spec of a network. An existing managed network keeps its subnet. A new one gets the other site's subnet,
+ * unless that is taken here; then the subnet is left out, and this site chooses one. */
 static void translate_network(const struct carry *c, const struct rebuild_item *item, const struct msgpack_object *spec,
 			      const struct msgpack_object *own, struct pack *p)
 {
@@ -27,6 +30,7 @@ static void translate_network(const struct carry *c, const struct rebuild_item *
 		definition_copy_key(own ? own : spec, "subnet", p);
 }
 
+/* Packs the network @name, unless it is empty or already in @seen. */
 static void add_network(const char *name, struct buf *seen, struct pack *p)
 {
 	char padded[NAME_BYTES_MAX] = "";
@@ -40,7 +44,8 @@ static void add_network(const char *name, struct buf *seen, struct pack *p)
 		pack_str(p, name);
 }
 
-/* It keeps the networks that it has here, because standbys with an earlier point may use them. */
+/* Packs the spec of a project, with its networks mapped to this site. The project also keeps the networks that it
+ * already has here, because standbys at an earlier backup may use them. */
 static void translate_project(const struct carry *c, const struct msgpack_object *spec,
 			      const struct msgpack_object *own, struct pack *p)
 {
@@ -63,7 +68,8 @@ static void translate_project(const struct carry *c, const struct msgpack_object
 	buf_free(&seen);
 }
 
-/* @original: the spec of a load balancer that began at this site, and keeps its address. */
+/* Packs the spec of a load balancer, with this site's networks and address. If the load balancer was created at this
+ * site, @original is its spec here, whose address and network are kept. Otherwise @original is NULL. */
 static int translate_balancer(const struct carry *c, const char *name, const struct msgpack_object *spec,
 			      const struct msgpack_object *original, struct pack *p)
 {
@@ -92,6 +98,8 @@ static int translate_balancer(const struct carry *c, const char *name, const str
 				 "needs an address at this site; add it to load-balancers in the recovery plan");
 }
 
+/* Packs the @template of a VM set, with this site's networks. Nodes and zones come from @own, the set's current
+ * template here, and so do replica counts that exceed this site's nodes. */
 static void translate_template(const struct carry *c, const struct msgpack_object *template,
 			       const struct msgpack_object *own, struct pack *p)
 {
@@ -135,7 +143,6 @@ static void translate_template(const struct carry *c, const struct msgpack_objec
 	pack_end(p);
 }
 
-/* A secret from Vault becomes a plain one, with the value that the other site has read. */
 int translate_spec(const struct carry *c, const struct rebuild_item *item, const struct msgpack_object *own,
 		   bool is_copy, struct buf *ret)
 {

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Updates the disks of a standby (S3, D4): locks them, writes a delta or the chunks that differ, and unlocks them. */
+ * Updates the disks of a standby from a backup (S3) or from deltas (D4).
+ *
+ * One log entry locks the disks and clears the row's `point`, so that a failover cannot use half-written disks. Then
+ * kedge-backup writes the chunks that differ, or the deltas. A second entry records the new state and unlocks the
+ * disks. */
 #include "features/second_site/define.h"
 #include "features/second_site/deltas.h"
 
@@ -9,16 +13,19 @@
 
 #define SERVE_WAIT (60 * USEC_PER_SEC)
 
+/* The standby's disks, as the destination of a restore. */
 struct destination {
 	usec_t deadline;
 	uint64_t version;
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
-	uint32_t own; /* a bit for each that a point must not overwrite */
+	uint32_t own; /* a bit for each disk that no backup may overwrite (S11) */
 	bool is_damaged;
 	char content[SITE_DISKS_BYTES], primaries[SITE_DISKS_BYTES];
 };
 
+/* Waits until this node serves the locked disks, and describes them in the struct destination @arg. Returns -ECANCELED
+ * if the row has changed, -EREMOTE if the primary has, and -EAGAIN at the deadline. */
 static int destination_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -49,18 +56,22 @@ static int destination_cb(struct task *t, void *arg)
 					      : err_set(&t->error, -EAGAIN, "the VM's volumes are not available");
 }
 
+/* Waits until the standby's locked disks can be written, and describes them in @ret. */
 static int find_destination(struct pass *p, struct destination *ret)
 {
+	CHECK(!p->view.row.point[0]); /* S3, D4: the row claims no backup while the disks are written */
 	*ret = (struct destination){.deadline = clock_boottime() + SERVE_WAIT, .version = p->view.row.version};
 	return task_call(p->task, destination_cb, ret);
 }
 
+/* Returns true if the row @before names a backup, and no disk was added, removed or replaced since. */
 static bool still_holds(const struct site_vm *before, const struct destination *d)
 {
 	return before->point[0] && strcmp(before->disks, d->content) == 0;
 }
 
-static enum repository_holds holds_of(const struct site_vm *before, const struct destination *d)
+/* Returns what the disks are known to contain, which decides how much of them the restore must compare. */
+static enum repository_holds known_content(const struct site_vm *before, const struct destination *d)
 {
 	if (before->is_blank)
 		return REPOSITORY_HOLDS_ZEROES;
@@ -70,7 +81,7 @@ static enum repository_holds holds_of(const struct site_vm *before, const struct
 										    : REPOSITORY_HOLDS_ANYTHING;
 }
 
-/* @ret_is_untouched: nothing was written. */
+/* Has kedge-backup restore the backup to the locked disks. Sets @ret_is_untouched if nothing was written. */
 static int write_disks(struct pass *p, struct operation *op, const struct site_vm *before, struct destination *d,
 		       bool *ret_is_untouched)
 {
@@ -78,7 +89,7 @@ static int write_disks(struct pass *p, struct operation *op, const struct site_v
 
 	*ret_is_untouched = true;
 	for (size_t i = 0; rc == 0 && i < d->n; i++) {
-		d->disks[i].holds = holds_of(before, d);
+		d->disks[i].holds = known_content(before, d);
 		rc = d->own >> i & 1 ? 0 : restore_send_disk(op, &d->disks[i]);
 	}
 	if (rc < 0 || d->own == (1U << d->n) - 1)
@@ -90,7 +101,8 @@ static int write_disks(struct pass *p, struct operation *op, const struct site_v
 	return rc;
 }
 
-/* The disks are about to stop being this site's version. */
+/* Updates the row for disks that are about to get the other site's data. If they hold writes of this site from which
+ * the other site did not continue, records that both sites have run the VM (S5). */
 static void note_divergence(struct pass *p, struct command_site_put *put)
 {
 	struct site_vm *row = &p->row;
@@ -104,16 +116,19 @@ static void note_divergence(struct pass *p, struct command_site_put *put)
 	row->term = p->lineage.term;
 }
 
-static int unlock(struct pass *p, const struct destination *d)
+/* Commits p->row and unlocks the disks. The store refuses that if a primary has changed since @d was read. */
+static int unlock_disks(struct pass *p, const struct destination *d)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_UNLOCK};
 
+	CHECK(!p->view.row.point[0]); /* S3, D4: the entry that locked the disks is still the last one */
 	memcpy(put.primaries, d->primaries, sizeof put.primaries);
 	memcpy(p->row.disks, d->content, sizeof p->row.disks);
 	return pass_commit(p, &put, NULL);
 }
 
-/* Return to the previous point, and keep the error that made it necessary. */
+/* Restores the row @before and unlocks the disks, after an update has failed without writing (S3). The task keeps the
+ * update's error. */
 static void undo(struct pass *p, const struct site_vm *before, const struct destination *d)
 {
 	struct err cause = p->task->error;
@@ -121,24 +136,26 @@ static void undo(struct pass *p, const struct site_vm *before, const struct dest
 
 	p->row = *before;
 	p->row.has_diverged = has_diverged;
-	if (unlock(p, d) == 0)
+	if (unlock_disks(p, d) == 0)
 		p->task->error = cause;
 }
 
-/* The snapshot of a test has the place that the row still records. */
-static void take_place(struct pass *p)
+/* Sets the row's position in the delta chain to that of the backup just restored (D3). After a return to a test's
+ * snapshot, the position in the row is still correct. */
+static void set_delta_position(struct pass *p)
 {
 	struct repository_delta place = {0};
 
 	if (store_target_is_builtin(p->task->spec.source.key.target))
 		return;
-	if (p->plan.rpo) /* otherwise this cluster may have nodes that do not know these fields */
+	if (p->plan.rpo) /* without an RPO, some nodes may be too old to support these fields */
 		follow_read_place(p, &place);
 	p->row.deltas = (struct site_position){.chain = place.chain, .number = place.number};
 	memcpy(p->row.deltas.newest, place.newest, sizeof place.newest);
 }
 
-static int apply(struct pass *p, struct operation *op)
+/* Applies the backup's definition and locks the disks, writes the backup's data, and unlocks the disks (S3). */
+static int restore_point_to_disks(struct pass *p, struct operation *op)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_LOCK};
 	struct site_vm before = p->row;
@@ -146,6 +163,7 @@ static int apply(struct pass *p, struct operation *op)
 	bool is_untouched;
 	int rc;
 
+	CHECK(p->row.role >= SITE_STANDBY); /* S1: an active or leaving member is never overwritten */
 	note_divergence(p, &put);
 	p->row.point[0] = p->row.deltas.applying[0] = p->row.error[0] = '\0';
 	p->row.is_blank = p->row.is_released = false;
@@ -162,15 +180,16 @@ static int apply(struct pass *p, struct operation *op)
 	p->row.origin[0] = '\0';
 	p->row.point_time = p->newest.time;
 	p->row.is_released = p->lineage.is_released;
-	take_place(p);
-	rc = unlock(p, &d);
+	set_delta_position(p);
+	rc = unlock_disks(p, &d);
 	p->view.is_intact = rc == 0;
 	if (rc == 0 && !p->at[0])
 		disks_delete_roots(p);
 	return rc;
 }
 
-static int create(struct pass *p)
+/* Creates the standby with blank, locked disks. Returns 1 if an existing standby was renamed to this member instead. */
+static int create_standby(struct pass *p)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_LOCK, .event = "created as a standby for another site"};
 	struct site_vm *row = &p->row;
@@ -185,16 +204,15 @@ static int create(struct pass *p)
 	return define_standby(p, &put, false);
 }
 
-/* The disks are locked only once the target has proved to work. */
 int update_standby(struct pass *p)
 {
 	struct operation op = {.task = p->task, .request.operation = REPOSITORY_RESTORE};
 	int rc;
 
 	if (!p->view.exists)
-		return create(p);
+		return create_standby(p);
 	if (p->view.is_intact && !p->row.deltas.is_ahead && strcmp(p->row.point, p->newest.id) == 0) {
-		p->row.is_released = p->lineage.is_released; /* a test's snapshot does not record it */
+		p->row.is_released = p->lineage.is_released; /* a test's snapshot does not record this flag */
 		return define_standby(p, &(struct command_site_put){0}, false);
 	}
 	if (p->primary != p->task->backups->config.self)
@@ -206,13 +224,14 @@ int update_standby(struct pass *p)
 	if (rc == 0)
 		rc = operation_await_ready(&op);
 	if (rc == 0)
-		rc = apply(p, &op);
+		rc = restore_point_to_disks(p, &op);
 	operation_close(&op);
 	return rc;
 }
 
 /* ---- deltas ---- */
 
+/* Returns CALL_YES if a disk of the member has unreadable blocks. */
 static int is_damaged_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -225,6 +244,7 @@ static int is_damaged_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return 0;
 }
 
+/* Returns true if the standby's position in the delta chains is later than @place, the position of a backup. */
 static bool is_beyond(const struct pass *p, const struct repository_delta *place)
 {
 	const struct site_position *own = &p->row.deltas;
@@ -233,11 +253,12 @@ static bool is_beyond(const struct pass *p, const struct repository_delta *place
 		return own->chain > place->chain;
 	if (place->number != DELTAS_ENDED)
 		return own->number > place->number;
-	/* The point has disks that the chain leaves out. Only a handover needs them. */
+	/* The backup has disks that the deltas leave out. The standby goes back to it only for a handover. */
 	return own->number != DELTAS_ENDED && p->row.point_time > p->newest.time && !p->lineage.is_released;
 }
 
-/* D3. The times are compared too, because the numbers of chains begin again if the other site loses its row. */
+/* Returns true if deltas have brought the intact disks beyond the backup p->newest, whose position is @place (D3). The
+ * times are compared too, because chain numbers restart if the other site loses its row. */
 static bool has_passed(struct pass *p, const struct repository_delta *place)
 {
 	return !p->at[0] && p->view.is_intact && !p->row.is_own && p->row.term == p->lineage.term &&
@@ -252,13 +273,14 @@ int update_unless_passed(struct pass *p)
 	follow_read_place(p, &place);
 	if (!has_passed(p, &place))
 		return update_standby(p);
-	if (place.chain && place.number != DELTAS_ENDED) /* otherwise the disks may not derive from it */
+	if (place.chain && place.number != DELTAS_ENDED) /* otherwise the deltas may lack disks of this backup */
 		memcpy(p->row.point, p->newest.id, sizeof p->row.point);
 	p->row.is_released = p->lineage.is_released;
 	return define_standby(p, &(struct command_site_put){0}, false);
 }
 
-/* The row names the deltas before the first write. Writing them again, on any node, completes them. */
+/* Locks the disks and writes the fetched deltas, from the one after @after up to @last. The row names these deltas
+ * before the first write, so that any node can write them again after a crash (D4). */
 static int write_deltas(struct pass *p, struct operation *op, uint64_t after, const struct repository_delta *last,
 			struct destination *d)
 {
@@ -289,7 +311,6 @@ static int write_deltas(struct pass *p, struct operation *op, uint64_t after, co
 	return 0;
 }
 
-/* An error of the last point stays, because deltas do not correct it. */
 int update_by_deltas(struct pass *p, struct operation *op, uint64_t after, const struct repository_delta *delta)
 {
 	struct site_position *position = &p->row.deltas;
@@ -298,6 +319,9 @@ int update_by_deltas(struct pass *p, struct operation *op, uint64_t after, const
 	struct destination d;
 	int rc;
 
+	CHECK(p->row.role == SITE_STANDBY && !p->row.is_own); /* S2: deltas never overwrite this site's writes */
+	CHECK(delta->term == p->row.term);                    /* S2: only a backup changes the term */
+	CHECK(!p->at[0]); /* S8: a standby held at an earlier backup gets no deltas */
 	memcpy(error, p->row.error, sizeof error);
 	rc = writes ? write_deltas(p, op, after, delta, &d) : 0;
 	if (rc < 0)
@@ -309,7 +333,7 @@ int update_by_deltas(struct pass *p, struct operation *op, uint64_t after, const
 	p->row.point_time = delta->time;
 	if (strcmp(delta->reader, p->task->backups->config.cluster) == 0 && delta->reader_time > 0)
 		position->current = delta->reader_time <= clock_cluster() ? delta->reader_time : 0;
-	rc = writes ? unlock(p, &d) : pass_commit(p, &(struct command_site_put){0}, NULL);
+	rc = writes ? unlock_disks(p, &d) : pass_commit(p, &(struct command_site_put){0}, NULL);
 	p->view.is_intact = rc == 0;
 	return rc;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads recovery plans and the state of their VMs from the store, and admits their jobs. */
+ * Reads recovery plans and the state of their members from the store, and checks and creates the plans' jobs. */
 #include "features/second_site/site.h"
 #include "features/second_site/kinds/recovery_plan.h"
 #include "features/backup/subject.h"
@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Fills plan->members with the plan's volumes, followed by its VMs. */
 static void list_members(struct recovery_plan_spec *plan)
 {
 	plan->n_members = 0;
@@ -21,6 +22,8 @@ static void list_members(struct recovery_plan_spec *plan)
 		memcpy(plan->members[plan->n_members++], plan->vms[i], NAME_BYTES_MAX);
 }
 
+/* Returns a hash of the members that are selected by stack or label, to detect changes. It is 0 if no plan has a
+ * selector. */
 static uint32_t sum_selection(const struct site_plans *plans, struct store *store)
 {
 	uint64_t sum = FNV64_START;
@@ -33,7 +36,7 @@ static uint32_t sum_selection(const struct site_plans *plans, struct store *stor
 	return (uint32_t)(sum ^ FNV64_START);
 }
 
-/* A plan that names a VM prevails. */
+/* Adds the VMs that @plan selects by stack or label to its members, except those that a plan already lists. */
 static void add_selected(struct site_plans *plans, struct recovery_plan_spec *plan, struct store *store)
 {
 	for (struct site_note note = {0};
@@ -159,8 +162,9 @@ static enum site_state state_of(const struct site_view *v)
 	return v->row.seen[0] && v->row.seen_term >= v->row.term ? SITE_IS_IN_CONFLICT : SITE_IS_ACTIVE;
 }
 
-/* A member that the plan has not created is this site's own, in the first term. */
-static void adopt(const char *uuid, struct site_vm *row)
+/* Resets @row to an active member with term 0, unless the row belongs to @uuid. A VM or volume that no plan has created
+ * is this site's own. */
+static void reset_foreign_row(const char *uuid, struct site_vm *row)
 {
 	struct site_vm own = {.version = row->version,
 			      .since = clock_cluster(),
@@ -188,12 +192,12 @@ void site_view_load(struct store *store, const struct node *node, const char *me
 	text_fit(ret->name, sizeof ret->name, subject_bare_name(member));
 	store_site_vm(store, member, &ret->row);
 	if (vm) {
-		adopt(vm->spec.uuid, &ret->row);
+		reset_foreign_row(vm->spec.uuid, &ret->row);
 		ret->is_stopped = !vm->owner && !vm->spec.run;
 		ret->is_isolated = store_is_isolated(store, member);
 	} else if (disks && n > 0) {
 		site_volume_uuid(store, disks, uuid);
-		adopt(uuid, &ret->row);
+		reset_foreign_row(uuid, &ret->row);
 		memcpy(ret->name, disks->name, sizeof ret->name);
 		memcpy(ret->user, disks->vm, sizeof ret->user);
 		ret->is_stopped = !disks->vm[0];
@@ -218,7 +222,8 @@ const char *site_state_name(enum site_state state)
 	return names[state];
 }
 
-/* Both a handover and the end of a test let the other site's version overwrite the disks. */
+/* Refuses a handover of an isolated VM, and the end of its test. Both would let the other site's version overwrite the
+ * disks. */
 static int check_isolation(const struct site_view *v, const struct backup_job *job, struct err *e)
 {
 	if (v->is_isolated && job->site_action == SITE_HAND_OVER)
@@ -234,7 +239,7 @@ static int check_isolation(const struct site_view *v, const struct backup_job *j
 	return 0;
 }
 
-/* Kedge cannot shut down what uses a volume. */
+/* Refuses the handover of a volume that is exported or attached, because Kedge cannot shut down the volume's user. */
 static int check_user(const struct site_view *v, enum site_action action, struct err *e)
 {
 	if (action != SITE_HAND_OVER || v->row.role != SITE_ACTIVE || !v->user[0])

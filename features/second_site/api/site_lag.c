@@ -5,6 +5,7 @@
 #include "features/backup/api/feature.h"
 #include "features/second_site/kinds/recovery_plan.h"
 
+/* Packs @duration under @key in milliseconds, rounded up, or nil unless @is_set. */
 static void pack_ms(struct pack *p, const char *key, bool is_set, usec_t duration)
 {
 	pack_key(p, key);
@@ -14,6 +15,7 @@ static void pack_ms(struct pack *p, const char *key, bool is_set, usec_t duratio
 		pack_nil(p);
 }
 
+/* Returns the last error of an active member's delta sender, or NULL. */
 static const char *error_of(const struct recovery_plan_spec *plan, const struct site_view *v)
 {
 	return plan->rpo && v->state == SITE_IS_ACTIVE && v->row.sending.error[0] ? v->row.sending.error : NULL;
@@ -31,7 +33,6 @@ void site_lag_pack(const struct recovery_plan_spec *plan, const struct site_view
 	pack_kv_str(p, "delta_error", error_of(plan, v));
 }
 
-/* The text has no number that changes, because each change would be recorded. */
 void site_lag_find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, const struct site_view *v)
 {
 	const struct site_lag lag = site_lag(plan->rpo, v, clock_cluster());

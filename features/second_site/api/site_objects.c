@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reports what a recovery plan carries. */
+ * Reports the objects that a recovery plan copies from the other site, in site.vms and in dry runs. */
 #include "features/second_site/api/site_objects.h"
 
 #include "agent/api/objects/effects.h"
@@ -13,6 +13,7 @@ struct rows {
 	struct pack *p;
 };
 
+/* Opens a map for the item @o, with the keys that objects and remarks have in common. */
 static void begin_row(const struct rows *rows, const struct outlook *o)
 {
 	pack_map(rows->p);
@@ -22,6 +23,7 @@ static void begin_row(const struct rows *rows, const struct outlook *o)
 	pack_kv_str(rows->p, "problem", o->text[0] ? o->text : NULL);
 }
 
+/* Packs the item @o if it is an object, and skips remarks. */
 static void object_cb(void *ctx, const struct outlook *o)
 {
 	const struct rows *rows = ctx;
@@ -34,6 +36,7 @@ static void object_cb(void *ctx, const struct outlook *o)
 	pack_end(rows->p);
 }
 
+/* Packs the item @o if it is a remark, and skips objects. */
 static void remark_cb(void *ctx, const struct outlook *o)
 {
 	const struct rows *rows = ctx;
@@ -44,6 +47,7 @@ static void remark_cb(void *ctx, const struct outlook *o)
 	pack_end(rows->p);
 }
 
+/* Packs under @key an array with the items that @visit selects from the failover previews of all @plans. */
 static void pack_rows(struct api *api, const struct site_plans *plans, const char *key, outlook_visit visit,
 		      struct pack *p)
 {
@@ -86,6 +90,7 @@ int site_objects_adopt(struct api *api, const struct msgpack_object *object, con
 
 /* ---- dry runs ---- */
 
+/* Adds the problem or remark of the item @o to a dry run's @effects. */
 static void effect_cb(void *effects, const struct outlook *o)
 {
 	if (o->text[0])
@@ -93,12 +98,14 @@ static void effect_cb(void *effects, const struct outlook *o)
 			   o->text);
 }
 
+/* Like effect_cb(), but only for remarks on VMs, because a test activates no other object. */
 static void test_effect_cb(void *effects, const struct outlook *o)
 {
 	if (strcmp(o->key.kind, "vm") == 0)
 		effect_cb(effects, o);
 }
 
+/* Adds a warning that says what @action means for the disks of @vm with `backup: false`, if it has any. */
 static void add_skipped(struct api *api, const char *vm, enum site_action action, struct buf *effects)
 {
 	struct skipped_disks skipped;
@@ -122,6 +129,7 @@ static void add_skipped(struct api *api, const char *vm, enum site_action action
 			   skipped_describe(&skipped).text);
 }
 
+/* Adds an effect for each VM set that a handover of @plan makes dormant. */
 static void add_sets(struct api *api, const struct recovery_plan_spec *plan, struct buf *effects)
 {
 	char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";

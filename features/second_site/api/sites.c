@@ -50,7 +50,7 @@ const struct param params_site_failover[] = {
 	{0},
 };
 
-/* ---- state ---- */
+/* ---- the members' state and alerts ---- */
 
 static void pack_time(struct pack *p, const char *key, usec_t wall)
 {
@@ -60,6 +60,7 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 	pack_kv_str(p, key, wall ? text : NULL);
 }
 
+/* Packs the time and the duration of the last test or failover under @key, or nil if there was none. */
 static void pack_record(struct pack *p, const char *key, const struct site_record *record)
 {
 	pack_key(p, key);
@@ -73,6 +74,7 @@ static void pack_record(struct pack *p, const char *key, const struct site_recor
 	pack_end(p);
 }
 
+/* Packs the entry of site.vms for the member with the index @member in @plan. */
 static void pack_member(struct api *api, const struct recovery_plan_spec *plan, size_t member,
 			const struct site_obstacles *obstacles, struct pack *p)
 {
@@ -142,7 +144,7 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 	return 0;
 }
 
-/* Returns whether its standby is unconfirmed. */
+/* Adds the alerts of one member of @plan. Returns true if the other site has never reported the member's standby. */
 static bool find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, size_t member,
 		       const char *obstacle)
 {
@@ -167,6 +169,7 @@ struct gaps {
 	const char *plan;
 };
 
+/* Raises the alert for a VM that the plan should protect, but does not. */
 static void gap_cb(void *ctx, const char *vm, const char *problem)
 {
 	const struct gaps *gaps = ctx;
@@ -198,14 +201,14 @@ void sites_find_alerts(struct trouble_list *l)
 	site_plans_free(&plans);
 }
 
-/* ---- jobs ---- */
+/* ---- creating jobs, and their dry runs ---- */
 
 static bool takes_over(enum site_action action)
 {
 	return action >= SITE_FAIL_OVER && action <= SITE_KEEP_LOCAL;
 }
 
-/* What the action does to the VM's data, or NULL. */
+/* Returns the description of the data that @action discards for the member @v, or NULL if it discards none. */
 static const char *loss_of(const struct site_view *v, enum site_action action)
 {
 	if (v->state == SITE_IS_ACTIVE || action == SITE_HAND_OVER || action == SITE_END_TEST)
@@ -219,6 +222,8 @@ static const char *loss_of(const struct site_view *v, enum site_action action)
 		       : NULL;
 }
 
+/* Adds the data loss of @action to a dry run's @effects. For an unplanned failover, it gives the amount if that is
+ * known. */
 static void add_loss(const struct site_view *v, enum site_action action, struct buf *effects)
 {
 	bool is_unplanned = action == SITE_FAIL_OVER_UNPLANNED || action == SITE_FAIL_OVER_WITHOUT_SYNC;
@@ -230,7 +235,8 @@ static void add_loss(const struct site_view *v, enum site_action action, struct 
 		effect_add(effects, EFFECT_ERASE, v->kind, v->name, "%s", loss_of(v, action));
 }
 
-static bool starts(const struct site_view *v, const struct backup_job *job)
+/* Returns true if @job would start the member @v, unless its state at the other site prevents that. */
+static bool job_starts_member(const struct site_view *v, const struct backup_job *job)
 {
 	if (job->no_start || (!takes_over(job->site_action) && job->site_action != SITE_BEGIN_TEST))
 		return false;
@@ -239,7 +245,8 @@ static bool starts(const struct site_view *v, const struct backup_job *job)
 	return v->state != SITE_IS_ACTIVE && (!v->exists || v->is_stopped);
 }
 
-/* The cluster cannot list the target here. backup.points names the point. */
+/* Adds to @effects what a job that selects an earlier backup does to the member @v. The text only repeats the selector,
+ * because this method cannot list the target; clients look the backup up with backup.points. */
 static void add_rewind(const struct site_view *v, const struct backup_job *job, struct buf *effects)
 {
 	char held[32];
@@ -259,6 +266,7 @@ static void add_rewind(const struct site_view *v, const struct backup_job *job, 
 			   v->state == SITE_IS_READY ? held : "");
 }
 
+/* Adds to a dry run's @effects whether @job would stop, overwrite or start the member @v. */
 static void add_effects(struct api *api, const struct site_view *v, const struct backup_job *job, struct buf *effects)
 {
 	enum site_action action = (enum site_action)job->site_action;
@@ -274,14 +282,15 @@ static void add_effects(struct api *api, const struct site_view *v, const struct
 		add_rewind(v, job, effects);
 	else
 		add_loss(v, action, effects);
-	if (is_vm && starts(v, job) && (job->point[0] || !fate_in_job(api->store, &v->row, job)))
+	if (is_vm && job_starts_member(v, job) && (job->point[0] || !fate_in_job(api->store, &v->row, job)))
 		effect_add(effects, EFFECT_START, v->kind, v->name, "is started here%s",
 			   action == SITE_FAIL_OVER && !v->row.is_released
 				   ? ", but only if the other site has handed it over by then"
 				   : "");
 }
 
-static bool updates(const struct site_view *v, const struct backup_job *job)
+/* Returns true if @job would update the standby @v from the target. */
+static bool job_updates_member(const struct site_view *v, const struct backup_job *job)
 {
 	if (job->site_action == SITE_HAND_OVER || job->site_action == SITE_KEEP_LOCAL)
 		return false;
@@ -292,13 +301,14 @@ static bool updates(const struct site_view *v, const struct backup_job *job)
 	return v->state == SITE_IS_SYNCING || v->state == SITE_IS_MISSING;
 }
 
-/* The job is still accepted: the cause may pass, and an unplanned failover takes over the other members. */
+/* Adds to @effects a stall or an error that would hinder the update of the standby @v. The job is still accepted: the
+ * cause may be transient, and an unplanned failover takes over the other members. */
 static void add_hindrance(struct api *api, const struct site_view *v, const struct backup_job *job, struct buf *effects)
 {
 	bool may_skip = job->site_action == SITE_FAIL_OVER_UNPLANNED && v->state == SITE_IS_READY && !job->point[0];
 	struct site_stall stall = {0};
 
-	if (!effects || !updates(v, job))
+	if (!effects || !job_updates_member(v, job))
 		return;
 	if (v->exists)
 		site_find_stall(api->store, api->node, v, &stall);
@@ -311,6 +321,8 @@ static void add_hindrance(struct api *api, const struct site_view *v, const stru
 			   may_skip ? " (--skip-sync starts it as it is)" : "", v->row.error);
 }
 
+/* Checks that the job's plan exists and that each member's state allows @job. Collects the job's @effects for a dry
+ * run. */
 static int check_plan(struct api *api, const struct backup_job *job, struct buf *effects, struct err *e)
 {
 	struct site_plans plans = {0};
@@ -343,6 +355,7 @@ static int check_plan(struct api *api, const struct backup_job *job, struct buf 
 	return rc;
 }
 
+/* Reads the parameter `at` into ret->point, and checks that the job's action may use an earlier backup. */
 static int read_point(const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (unpack_is_str(unpack_key(params, "at")) &&
@@ -363,7 +376,8 @@ static bool flag(const struct msgpack_object *params, const char *key)
 	return value;
 }
 
-/* A repeated request finds its job, whatever that has changed meanwhile. */
+/* Validates a request for @action, and adds the command that creates its job. A repeated request only returns the job's
+ * ID, without the checks, because the job may have changed the members' state meanwhile. */
 static int create_job(struct api *api, const struct msgpack_object *params, enum site_action action, struct change *c,
 		      struct err *e)
 {
@@ -425,7 +439,7 @@ int method_site_sync(struct api *api, const struct msgpack_object *params, struc
 	return create_job(api, params, SITE_SYNC, c, e);
 }
 
-/* ---- from the nodes ---- */
+/* ---- requests from the nodes' sync passes ---- */
 
 void sites_add_put(struct change *c, const struct command_site_put *put)
 {
@@ -434,7 +448,6 @@ void sites_add_put(struct change *c, const struct command_site_put *put)
 	change_add(c, &type, put);
 }
 
-/* The VM's files, its definition and its row form one entry. */
 int method_site_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_site_put put;
@@ -446,7 +459,7 @@ int method_site_define(struct api *api, const struct msgpack_object *params, str
 	    message_decode(&command_site_put_type, encoded.p, encoded.n, &put, NULL) < 0)
 		return err_set(e, PROTO_E_INVALID, "malformed request");
 	store_site_vm(api->store, put.row.vm, &row);
-	if (row.version == put.row.version) /* the request was repeated */
+	if (row.version == put.row.version) /* a repeated request: the row is already committed */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
 	c->skips_policies = true;
 	(void)unpack_str(unpack_key(params, "into"), c->project, sizeof c->project);

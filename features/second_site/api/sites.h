@@ -9,15 +9,24 @@ struct trouble_list;
 
 extern const struct param params_site_plan[], params_site_failover[], params_site_sync[], params_site_test[];
 
+/* site.vms: lists the members of all plans with their state, and the objects that the plans need. */
 int method_site_vms(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* site.handover: creates the job that stops a plan's members, backs them up, and makes them standbys. */
 int method_site_handover(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* site.failover: creates the job that makes a plan's standbys active and starts them. */
 int method_site_failover(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* site.test: creates the job that starts a plan's standbys in their test networks. */
 int method_site_test(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* site.end_test: creates the job that stops a test and resets the standbys' disks. */
 int method_site_end_test(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* site.sync: creates the job that updates a plan's standbys now. */
 int method_site_sync(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* site.define, which only nodes call: commits a standby's boot files, definition and row as one log entry. */
 int method_site_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
+/* Adds @put to the change @c, without the empty fields that nodes of earlier releases do not support. */
 void sites_add_put(struct change *c, const struct command_site_put *put);
+/* Adds the alerts of all recovery plans and their members to @l. */
 void sites_find_alerts(struct trouble_list *l);
 
 #endif

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The commands that move a recovery plan between two sites. */
+ * The commands that move a recovery plan between two sites.
+ *
+ * Each step is a job in one cluster. The clusters have no connection, so for a planned failover with --from, the CLI
+ * runs the steps in turn: a sync here, a handover at the other site, and the failover here. */
 #include "features/second_site/cli/site.h"
 
 #include "cli/objects/dry_run.h"
@@ -12,9 +15,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- the state ---- */
+/* ---- reading the plan's state ---- */
 
-/* The row of the same member at the @other site, or NULL. */
+/* Returns the entry in the @other site's site.vms result for the same member as @row, or NULL. Members are matched by
+ * UUID, or else by name. */
 static const struct msgpack_object *find_row(const struct rpc_answer *other, const struct msgpack_object *row)
 {
 	char subject[NAME_BYTES_MAX], candidate[NAME_BYTES_MAX];
@@ -30,9 +34,10 @@ static const struct msgpack_object *find_row(const struct rpc_answer *other, con
 	return found;
 }
 
-/* The number of the plan's members that have @state in @site, and also in @other unless that is NULL. */
-static size_t count(const struct args *args, const struct rpc_answer *site, const char *state,
-		    const struct rpc_answer *other)
+/* Returns the number of the plan's members that have @state in @site, and also in @other unless that is NULL. A NULL
+ * @state counts all members. */
+static size_t count_members(const struct args *args, const struct rpc_answer *site, const char *state,
+			    const struct rpc_answer *other)
 {
 	const struct msgpack_object *row;
 	size_t n = 0;
@@ -43,31 +48,33 @@ static size_t count(const struct args *args, const struct rpc_answer *site, cons
 	return n;
 }
 
-/* The caller frees @ret. */
+/* Calls site.vms, and fails if the plan named in @args has no members there. The caller frees @ret. */
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	int rc = site_ask_vms(args, ret, e);
 
-	if (rc == 0 && count(args, ret, NULL, NULL) == 0)
+	if (rc == 0 && count_members(args, ret, NULL, NULL) == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
 			       args->words[0]);
 	return rc;
 }
 
-/* The caller frees @ret. */
+/* Gets the spec of the plan named in @args. The caller frees @ret. */
 static int ask_spec(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	return ask_call(args, ASK_READ, "resource.get",
 			ARGS(ARG_STR("kind", "recovery-plan"), ARG_STR("name", args->words[0])), ret, e);
 }
 
-/* ---- earlier points ---- */
+/* ---- earlier backups (--at) ---- */
 
+/* Returns the value of --at, with a time converted to UTC. */
 static const char *at_of(const struct args *args, char buffer[TIME_BYTES])
 {
 	return time_in_utc(option_value(args, "--at"), buffer);
 }
 
+/* Looks up the backup that --at selects for the member @row, and describes it or the error in @ret. */
 static void describe_point(const struct args *args, const struct msgpack_object *spec, const struct msgpack_object *row,
 			   char *ret, size_t size)
 {
@@ -91,7 +98,7 @@ static void describe_point(const struct args *args, const struct msgpack_object 
 	rpc_free(&answer);
 }
 
-/* Name the point that --at selects for each standby: in @effects, or without those on the terminal. */
+/* Shows the backup that --at selects for each standby: in @effects, or on stderr if @effects is NULL. */
 static int show_points(const struct args *args, struct buf *effects, struct err *e)
 {
 	struct rpc_answer here = {0}, plan = {0};
@@ -117,8 +124,9 @@ static int show_points(const struct args *args, struct buf *effects, struct err 
 	return rc;
 }
 
-/* ---- jobs ---- */
+/* ---- running jobs ---- */
 
+/* Prints @consequence and asks for confirmation, unless --yes was given. Returns an error if the user declines. */
 static int confirm(const struct args *args, const char *consequence, struct err *e)
 {
 	if (!args->yes)
@@ -128,6 +136,7 @@ static int confirm(const struct args *args, const char *consequence, struct err 
 		       : err_set(e, PROTO_E_INVALID, "not confirmed, nothing was changed (use --yes to confirm)");
 }
 
+/* Calls @method for the plan, with the command's options. --no-start is passed only if @is_last. */
 static int ask_step(const struct args *args, enum ask_mode mode, const char *method, bool is_last,
 		    struct rpc_answer *ret, struct err *e)
 {
@@ -144,7 +153,8 @@ static int ask_step(const struct args *args, enum ask_mode mode, const char *met
 			ret, e);
 }
 
-/* @progress describes the step. Only the last one can be detached, and prints the result. */
+/* Creates a job with @method, prints @progress, and waits for the job. Only the command's last step (@is_last) honors
+ * --detach and prints the result. */
 static int run_step(const struct args *args, const char *method, const char *progress, bool is_last, struct err *e)
 {
 	char id[NAME_BYTES_MAX];
@@ -205,13 +215,15 @@ static int check_options(const struct args *args, struct err *e)
 	return 0;
 }
 
-/* Is it the dry run of a command that would begin with a sync, which may reveal a takeover? */
+/* Returns true for the dry run of a failback. The real command would begin with a sync, which may reveal that the other
+ * site has taken over; the dry run omits that sync. */
 static bool omits_sync(const struct args *args, bool is_failback)
 {
 	return args->previews && is_failback && !option_flag(args, "--skip-sync");
 }
 
-/* The failover would fail for such a member, when the others have already been stopped. */
+/* Checks that the other site's plan has every member that this site expects it to hand over. Otherwise the failover
+ * would fail for that member after the others have been stopped. */
 static int check_members(const struct args *args, const struct rpc_answer *here, const struct rpc_answer *other,
 			 struct err *e)
 {
@@ -229,7 +241,8 @@ static int check_members(const struct args *args, const struct rpc_answer *here,
 	return 0;
 }
 
-/* Nothing is stopped at a third site, nor at a site that has taken over unnoticed. */
+/* Checks the cluster that --from names, before anything is stopped there. It must be the plan's peer, its plan must
+ * have all members, and no VM may be active at both sites without a known conflict. */
 static int check_peer(const struct args *args, const struct rpc_answer *here, const struct args *there,
 		      bool is_failback, struct err *e)
 {
@@ -245,7 +258,7 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 	if (rc == 0 && !row_has(unpack_key(plan.result, "spec"), "peer",
 				text_of(other.result, "cluster", cluster, sizeof cluster)))
 		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
-	if (rc == 0 && !omits_sync(args, is_failback) && count(args, here, "active", &other) > 0)
+	if (rc == 0 && !omits_sync(args, is_failback) && count_members(args, here, "active", &other) > 0)
 		rc = err_set(e, PROTO_E_CONFLICT,
 			     "a VM is active at both sites, and no backup shows yet which took over; run `kedge backup "
 			     "run` for it at "
@@ -257,6 +270,7 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 	return rc;
 }
 
+/* Returns the warning that the user must confirm before a failover, or NULL if no confirmation is needed. */
 static const char *consequence_of(const struct args *args, bool gives_way)
 {
 	if (option_flag(args, "--keep-local"))
@@ -273,6 +287,7 @@ static const char *consequence_of(const struct args *args, bool gives_way)
 	return option_value(args, "--from") ? "The VMs will be shut down at the other site, and started here." : NULL;
 }
 
+/* Prints how many seconds or minutes of writes each member loses in an unplanned failover. */
 static void print_losses(const struct args *args, const struct rpc_answer *site)
 {
 	const struct msgpack_object *row;
@@ -287,7 +302,8 @@ static void print_losses(const struct args *args, const struct rpc_answer *site)
 	(void)fflush(stdout);
 }
 
-/* @ret_gives_way: this site's version must be stopped first. */
+/* Checks that the failover can run, shows what it loses, and asks for confirmation. Sets @ret_gives_way if both sites
+ * are active, and this site's version must be stopped first. */
 static int prepare(const struct args *args, const struct args *there, bool is_failback, bool *ret_gives_way,
 		   struct err *e)
 {
@@ -295,7 +311,7 @@ static int prepare(const struct args *args, const struct args *there, bool is_fa
 	bool has_conflict;
 	int rc = ask_plan(args, &here, e);
 
-	has_conflict = count(args, &here, "conflict", NULL) > 0;
+	has_conflict = count_members(args, &here, "conflict", NULL) > 0;
 	*ret_gives_way = has_conflict && is_failback;
 	if (rc == 0 && option_value(args, "--from"))
 		rc = check_peer(args, &here, there, is_failback, e);
@@ -313,7 +329,8 @@ static int prepare(const struct args *args, const struct args *there, bool is_fa
 							       : rc;
 }
 
-/* The final points must fit, or the VMs would stay stopped at both sites. */
+/* Fails if a standby is stalled or would not start here. This runs before the other site stops its VMs, which would
+ * otherwise stay stopped at both sites. */
 static int check_obstacles(const struct args *args, struct err *e)
 {
 	struct rpc_answer here = {0};
@@ -338,6 +355,7 @@ static int check_obstacles(const struct args *args, struct err *e)
 	return rc;
 }
 
+/* Calls @method as a dry run, and adds its effects to @effects. */
 static int try_step(const struct args *args, const char *method, struct buf *effects, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -348,7 +366,8 @@ static int try_step(const struct args *args, const char *method, struct buf *eff
 	return rc;
 }
 
-/* What the cluster cannot try: the failover after its own handover, and the result of a sync. */
+/* Adds the effects that a dry run in the cluster cannot show: those of the failover after this site's own handover, and
+ * those that depend on the omitted sync. */
 static int add_later_effects(const struct args *args, bool is_failback, bool gives_way, struct buf *effects,
 			     struct err *e)
 {
@@ -375,6 +394,7 @@ static int add_later_effects(const struct args *args, bool is_failback, bool giv
 	return rc;
 }
 
+/* Prints the dry run of a failover, failback or test, with the effects at both sites. */
 static int preview(const struct args *args, const struct args *there, bool is_failback, bool gives_way, struct err *e)
 {
 	struct buf effects = {0};
@@ -396,8 +416,9 @@ static int preview(const struct args *args, const struct args *there, bool is_fa
 	return rc;
 }
 
-/* Try the start of each standby, so that check_obstacles() has fresh results. Only a failed trial refuses the failover:
- * the site may have an earlier release, or a trial may hang. */
+/* Rehearses the start of each standby, so that check_obstacles() has fresh results. If the rehearsal cannot be run,
+ * this only warns: the site may have an earlier release, or a trial may hang. Only a failed trial refuses the
+ * failover. */
 static void rehearse(const struct args *args)
 {
 	struct rpc_answer answer = {0};
@@ -413,7 +434,8 @@ static void rehearse(const struct args *args)
 	rpc_free(&answer);
 }
 
-/* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
+/* Runs the jobs of a failover in order. With --from, the standbys are updated while the other site still runs the VMs,
+ * which keeps the downtime short. */
 static int run_steps(const struct args *args, const struct args *there, bool gives_way, struct err *e)
 {
 	int rc = 0;
@@ -432,6 +454,8 @@ static int run_steps(const struct args *args, const struct args *there, bool giv
 	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
 }
 
+/* Runs a failover or a failback, or its dry run. A failback begins with a sync, to detect whether both sites are
+ * active. */
 static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
 	struct args there = *args;

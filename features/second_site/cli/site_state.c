@@ -50,6 +50,7 @@ const char *row_kind(const struct msgpack_object *row)
 	return row_is_volume(row) ? "volume" : "vm";
 }
 
+/* Adds the table cell with the date and the duration of the last test or failover. */
 static void add_record(struct table *t, const struct msgpack_object *record)
 {
 	char time[32];
@@ -60,6 +61,7 @@ static void add_record(struct table *t, const struct msgpack_object *record)
 		table_cell(t, "-");
 }
 
+/* Adds the table cell with the member's lag. A leading "~" marks an estimate. */
 static void add_lag(struct table *t, const struct msgpack_object *row)
 {
 	const char *sign = flag_of(row, "lag_is_estimate") ? "~" : "";
@@ -73,6 +75,7 @@ static void add_lag(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "%s%.0f min", sign, (double)ms / 60000);
 }
 
+/* Adds the NOTE cell: the member's problem, or else the most important remark on its state. */
 static void add_note(struct table *t, const struct msgpack_object *row)
 {
 	char text[CELL_BYTES];
@@ -91,6 +94,7 @@ static void add_note(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "%s", flag_of(row, "unverified") ? "its start is not verified yet" : "-");
 }
 
+/* Prints the table of the objects that the listed plans need, if there are any. */
 static void print_objects(const struct args *args, const struct msgpack_object *objects)
 {
 	static const char *const titles[] = {"PLAN", "KIND", "NAME", "STATE", "NOTE"};
@@ -112,6 +116,7 @@ static void print_objects(const struct args *args, const struct msgpack_object *
 	table_print(&t, "");
 }
 
+/* Prints a warning for each VM with disks that backups leave out, and for each remark on the listed plans. */
 static void print_warnings(const struct args *args, const struct rpc_answer *site)
 {
 	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX], text[CELL_BYTES];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Prints each stall of a plan's standbys once, while its job runs. */
+ * While the job of a recovery plan runs, prints a warning for each standby whose update is stalled. */
 #include "features/second_site/cli/site_wait.h"
 
 #include "cli/client/follow.h"
@@ -13,10 +13,11 @@
 
 struct waiting {
 	const char *id;
-	usec_t next;        /* look at the standbys */
-	struct buf printed; /* lines */
+	usec_t next;        /* the boot time of the next check for stalls */
+	struct buf printed; /* the warnings printed so far, one per line */
 };
 
+/* Prints a warning for each stalled member of the plan in @rows, unless @printed already has that warning. */
 static void print_stalls(const struct args *args, const struct msgpack_object *rows, const char *kind,
 			 struct buf *printed)
 {
@@ -35,6 +36,7 @@ static void print_stalls(const struct args *args, const struct msgpack_object *r
 	}
 }
 
+/* Calls site.vms, and prints the stalls that are new. A failed call is ignored. */
 static void report(const struct args *args, struct waiting *w)
 {
 	struct rpc_answer site = {0};
@@ -47,7 +49,9 @@ static void report(const struct args *args, struct waiting *w)
 	w->next = clock_boottime() + STALLS_EVERY;
 }
 
-static int look(struct follow *f, struct err *e)
+/* Handles one poll of the job. Returns 0 once the job has ended. Until then, it reports stalls and returns
+ * PROTO_E_NOT_YET. */
+static int poll_job_cb(struct follow *f, struct err *e)
 {
 	struct waiting *w = f->ctx;
 	char state[16];
@@ -60,17 +64,16 @@ static int look(struct follow *f, struct err *e)
 	return err_set(e, PROTO_E_NOT_YET, "job %s is %s", w->id, state);
 }
 
-/* job_wait() words every outcome, also that of a wait that has failed. */
 int site_wait(const struct args *args, const char *id, bool detaches, struct err *e)
 {
 	struct waiting w = {.id = id};
-	struct follow f = FOLLOW(args, look, .method = "job.show", .params = ARGS(ARG_STR("name", id)), .ctx = &w,
-				 .every = POLL_EVERY, .display = FOLLOW_ONE_LINE);
+	struct follow f = FOLLOW(args, poll_job_cb, .method = "job.show", .params = ARGS(ARG_STR("name", id)),
+				 .ctx = &w, .every = POLL_EVERY, .display = FOLLOW_ONE_LINE);
 	char node[NAME_BYTES_MAX];
 
 	if (detaches)
 		report(args, &w);
-	else
+	else /* ignore errors: job_wait() reports every outcome, including a failed wait */
 		(void)cli_follow(&f, &(struct err){0});
 	buf_free(&w.printed);
 	return detaches ? 0 : job_wait(args, id, node, e);

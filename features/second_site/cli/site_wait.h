@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Waits for the job of a recovery plan, and reports the standbys that hold it up. */
+ * Waits for the job of a recovery plan, and reports the standbys that delay it. */
 #ifndef KEDGE_CLI_SITE_WAIT_H
 #define KEDGE_CLI_SITE_WAIT_H
 
 #include "cli/command.h"
 
-/* As job_wait(), for the plan in the first word of @args. With @detaches, it only reports what is known now. */
+/* Waits for the job @id like job_wait(), and meanwhile prints the stalls of the plan named by the first word of @args.
+ * With @detaches, it prints the current stalls and returns immediately. */
 int site_wait(const struct args *args, const char *id, bool detaches, struct err *e);
 
 #endif

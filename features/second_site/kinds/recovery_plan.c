@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The fields of a recovery plan. */
+ * Defines and validates the fields of a recovery plan. */
 #include "features/second_site/kinds/recovery_plan.h"
 #include "base/container_names.h"
 #include "proto/resource/table.h"
@@ -61,6 +61,7 @@ struct network_mapping recovery_plan_mapping(const struct recovery_plan_spec *pl
 	return m;
 }
 
+/* Checks that each entry of `load-balancers` has a valid IPv4 address and a unique name. */
 static int check_balancers(const struct recovery_plan_spec *p, const struct msgpack_object *at, struct mistake *m)
 {
 	for (const struct balancer_mapping *b = p->balancers; b < p->balancers + p->n_balancers; b++) {
@@ -74,6 +75,7 @@ static int check_balancers(const struct recovery_plan_spec *p, const struct msgp
 	return 0;
 }
 
+/* Returns the first of the @n @names that occurs twice, or NULL. */
 static const char *find_repeated(const char (*names)[NAME_BYTES_MAX], size_t n)
 {
 	for (size_t i = 0; i < n; i++)
@@ -83,6 +85,8 @@ static const char *find_repeated(const char (*names)[NAME_BYTES_MAX], size_t n)
 	return NULL;
 }
 
+/* Validates a plan's @spec: the peer is a full cluster ID, the plan has members or a selector, and no list has
+ * duplicates. */
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct recovery_plan_spec *p = spec;
