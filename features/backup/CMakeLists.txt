@@ -45,15 +45,15 @@ kedge_library(backup SOURCES
   restore_order.c
   rollback_check.c
   runner.c
-  ../second_site/carrier.c
-  ../second_site/carry.c
+  ../second_site/config_watch.c
+  ../second_site/object_sync.c
   ../second_site/channel.c
   ../second_site/channel_reader.c
   ../second_site/channel_writer.c
   ../second_site/define.c
   ../second_site/disks.c
   ../second_site/dormant.c
-  ../second_site/fate.c
+  ../second_site/peer_state.c
   ../second_site/follow.c
   ../second_site/health.c
   ../second_site/heartbeat.c
@@ -62,8 +62,8 @@ kedge_library(backup SOURCES
   ../second_site/move.c
   ../second_site/names.c
   ../second_site/nics.c
-  ../second_site/outlook.c
-  ../second_site/pass.c
+  ../second_site/failover_preview.c
+  ../second_site/standby_sync.c
   ../second_site/runner.c
   ../second_site/selection.c
   ../second_site/sender.c

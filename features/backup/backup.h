@@ -110,7 +110,7 @@ void backups_check_rollback(struct backups *b, struct request *r, const struct b
 			    bool is_dry_run);
 
 /* Answers @r with the points that @job would delete: the job's point or, if it has none, what a prune would delete. */
-void backups_foresee(struct backups *b, struct request *r, const struct backup_job *job);
+void backups_dry_run_deletion(struct backups *b, struct request *r, const struct backup_job *job);
 
 /* Returns whether @row belongs to a deleted VM that is named like a member of an existing VM set (SET-NUMBER). If so,
  * @ret is the set's name. */

@@ -18,7 +18,7 @@ struct candidates {
 	bool are_named;
 };
 
-bool catalog_is_discarded(const struct repository_point *point)
+bool catalog_is_safety_snapshot(const struct repository_point *point)
 {
 	return strncmp(point->name, SAFETY_PREFIX, strlen(SAFETY_PREFIX)) == 0;
 }
@@ -62,7 +62,8 @@ static bool matches(const struct found_point *found, const char *at, bool by_nam
 	if (strcmp(at, BACKUP_LATEST) == 0)
 		return found->is_latest;
 	clock_format(found->point.time, text, sizeof text);
-	return time_length(at) > 0 && strncmp(text, at, time_length(at)) <= 0 && !catalog_is_discarded(&found->point);
+	return time_length(at) > 0 && strncmp(text, at, time_length(at)) <= 0 &&
+	       !catalog_is_safety_snapshot(&found->point);
 }
 
 /* Collects the newest matching point of each repository. If the VM that has the name now has a match, the points of

@@ -314,7 +314,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 		   : changes->name[0] ? "bios-uuid bios-serial "
 				      : "");
 	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++) {
-		if (!hardware_is_local(f))
+		if (!hardware_is_cluster_specific(f))
 			continue;
 		buf_printf(&skip, "%s ", f->name);
 		definition_copy_key(changes->own, f->name, p);

@@ -66,14 +66,14 @@ static bool awaits_text(const struct task *t, const struct drill *d)
 int drill_probe(struct task *t, struct drill *d)
 {
 	node_id_t owner = d->life.owner;
-	int rc = liveness_look(t, &d->life);
+	int rc = liveness_refresh(t, &d->life);
 	bool is_good, has_shown;
 
 	if (rc < 0)
 		return rc;
 	if (d->life.owner != owner)
 		d->read = 0;
-	is_good = d->life.is_container && liveness_is_good(t, &d->life);
+	is_good = d->life.is_container && liveness_is_healthy(t, &d->life);
 	has_shown = d->has_shown || (t->spec.console[0] && d->life.owner && console_shows(t, d));
 	if (d->life.is_container)
 		return is_good ? has_shown || !awaits_text(t, d) : has_shown && !d->life.has_responded;

@@ -13,7 +13,7 @@ struct hardware_search {
 	struct pack p;
 };
 
-bool hardware_is_local(const struct field *f)
+bool hardware_is_cluster_specific(const struct field *f)
 {
 	return f->type == FIELD_NAMES && f->refers_to;
 }
@@ -177,7 +177,7 @@ static int find_cb(struct task *t, void *arg)
 		text_fit(q->project, sizeof q->project, PROJECT_DEFAULT);
 	pack_map(&q->p);
 	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++)
-		if (hardware_is_local(f))
+		if (hardware_is_cluster_specific(f))
 			pack_available(q, q->vm, f->name, f->refers_to);
 	if (!q->changes->name[0])
 		pack_pins(q);

@@ -197,7 +197,7 @@ int operation_send(struct operation *op, const struct message_type *type, const 
 /* Sends @step to kedge-backup, waits for the reply, and overwrites @step with the reply. */
 int operation_step(struct operation *op, struct repository_step *step) KEDGE_MUST_CHECK;
 /* Handles the messages that have arrived, without waiting, and sets @heard_at to the time of the last message. Returns
- * -EAGAIN if the process has been silent for REPOSITORY_SILENCE. */
+ * -EAGAIN if the process has been silent for REPOSITORY_HANG_TIMEOUT. */
 int operation_poll(struct operation *op, usec_t *heard_at) KEDGE_MUST_CHECK;
 /* Handles messages until kedge-backup reports its result. Returns 0 if the operation has succeeded. */
 int operation_finish(struct operation *op) KEDGE_MUST_CHECK;
@@ -228,7 +228,7 @@ int repository_repair(struct task *t);
 /* Verifies all data of the repository, and records the result in its row. */
 int repository_verify(struct task *t);
 /* The task body of a scheduled verification: verifies the share of the data that the policies ask for. */
-void repository_sample(struct task *t);
+void repository_verify_scheduled(struct task *t);
 /* Deletes the points that the retention rules do not keep, and frees their space. A job continues until nothing is left
  * to do. A scheduled prune runs one batch, since it must fit between two backups. */
 int repository_prune(struct task *t);
@@ -236,7 +236,7 @@ int repository_prune(struct task *t);
 int repository_forget(struct task *t);
 /* The task body of a dry run: answers with the points that repository_forget() would delete or, if the task has no
  * point, repository_prune(). */
-void repository_foresee(struct task *t);
+void repository_dry_run(struct task *t);
 
 /* ---- destroy.c, expiry.c, caches.c ---- */
 
@@ -313,7 +313,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 /* ---- conflicts.c, hardware.c ---- */
 
 /* [any] Returns whether the VM field @f lists objects, such as images or devices, that another cluster may lack. */
-bool hardware_is_local(const struct field *f);
+bool hardware_is_cluster_specific(const struct field *f);
 /* [any] Packs the VM's real hardware @version into a point's definition, under the keys that a cluster at feature level
  * @level writes. */
 void hardware_pack_version(uint32_t level, uint64_t version, struct pack *p);
@@ -420,8 +420,8 @@ int instant_check_pin(const struct backups *b, const struct repository_key *key,
 int rollback_compare_cb(struct task *t, void *opened_point);
 /* The task body that checks a rollback before its job is created. Only a definite refusal is an error: the job itself
  * waits out an outage of the target. */
-void rollback_admit(struct task *t);
-/* The task body of a rollback's dry run. Unlike rollback_admit(), it also fails if the point cannot be read. */
+void rollback_precheck(struct task *t);
+/* The task body of a rollback's dry run. Unlike rollback_precheck(), it also fails if the point cannot be read. */
 void rollback_dry_run(struct task *t);
 
 /* ---- job.c ---- */

@@ -36,7 +36,7 @@ static int refresh_cb(struct task *t, void *arg)
 	return 0;
 }
 
-int liveness_look(struct task *t, struct liveness *v)
+int liveness_refresh(struct task *t, struct liveness *v)
 {
 	return task_call(t, refresh_cb, v);
 }
@@ -86,7 +86,7 @@ static void explain(struct task *t, struct liveness *v, const char *health)
 
 /* kedge-health fails if the container has no health check, which looks like an unresponsive guest. After such a
  * failure, kedge-ping tells the two cases apart. */
-bool liveness_is_good(struct task *t, struct liveness *v)
+bool liveness_is_healthy(struct task *t, struct liveness *v)
 {
 	bool runs = v->owner && v->is_wanted;
 	json_t *verdict = runs ? ask_init(t, v, "kedge-health") : NULL;

@@ -22,10 +22,10 @@ struct liveness {
 };
 
 /* Updates @v from the VM's row in the store. Returns -EINVAL if the VM was deleted. */
-int liveness_look(struct task *t, struct liveness *v) KEDGE_MUST_CHECK;
-/* Returns whether a container's programs stay up and pass their health checks, or have completed. Call liveness_look()
- * first. */
-bool liveness_is_good(struct task *t, struct liveness *v);
+int liveness_refresh(struct task *t, struct liveness *v) KEDGE_MUST_CHECK;
+/* Returns whether a container's programs stay up and pass their health checks, or have completed. Call
+ * liveness_refresh() first. */
+bool liveness_is_healthy(struct task *t, struct liveness *v);
 
 struct dependency {
 	char vm[NAME_BYTES_MAX];

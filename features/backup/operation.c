@@ -242,7 +242,7 @@ int operation_send(struct operation *op, const struct message_type *type, const 
 	int rc;
 
 	message_encode(type, message, &encoded);
-	for (usec_t end = clock_boottime() + REPOSITORY_SILENCE;;) {
+	for (usec_t end = clock_boottime() + REPOSITORY_HANG_TIMEOUT;;) {
 		rc = fdpass_send(op->socket, encoded.data, encoded.len, fd);
 		if (rc != -EAGAIN || op->task->control.cancel || clock_boottime() >= end)
 			break;
@@ -404,13 +404,13 @@ static int dispatch(struct operation *op, const uint8_t *p, size_t n, int *fd)
 	return err_set(&op->task->error, -EAGAIN, REPOSITORY_PROGRAM " sent a malformed message");
 }
 
-/* Waits for the next message. Fails if the task is cancelled, or after REPOSITORY_SILENCE. A ready export has no
+/* Waits for the next message. Fails if the task is cancelled, or after REPOSITORY_HANG_TIMEOUT. A ready export has no
  * timeout, because it is silent while it has no client. */
 static int await_message(const struct operation *op)
 {
 	bool may_idle = op->request.operation == REPOSITORY_EXPORT && op->is_ready;
 
-	for (usec_t end = clock_boottime() + REPOSITORY_SILENCE; may_idle || clock_boottime() < end;) {
+	for (usec_t end = clock_boottime() + REPOSITORY_HANG_TIMEOUT; may_idle || clock_boottime() < end;) {
 		if (op->task->control.cancel)
 			return task_cancelled(op->task);
 		if (poll(&(struct pollfd){.fd = op->socket, .events = POLLIN}, 1, POLL_MS) > 0)
@@ -529,7 +529,7 @@ int operation_poll(struct operation *op, usec_t *heard_at)
 		*heard_at = clock_boottime();
 		rc = receive(op);
 	}
-	if (rc == 0 && clock_boottime() >= *heard_at + REPOSITORY_SILENCE)
+	if (rc == 0 && clock_boottime() >= *heard_at + REPOSITORY_HANG_TIMEOUT)
 		return err_set(&op->task->error, -EAGAIN, "the target does not respond");
 	return rc;
 }

@@ -483,7 +483,7 @@ bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *dut
 	return backup_next_run(plan, duty, wall) == wall;
 }
 
-bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
+bool backup_verification_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 	usec_t checked = larger(row->created, larger(row->verified, row->sampled));
@@ -551,7 +551,7 @@ bool backup_verification_has_failed(const struct store_repository *row, usec_t w
 	return if_past(row->sample_started, wall) > last_verified(row, wall);
 }
 
-bool backup_drill_is_open(const struct store_repository *row, usec_t wall)
+bool backup_drill_is_unconfirmed(const struct store_repository *row, usec_t wall)
 {
 	return if_past(row->drill.started, wall) > if_past(row->drill.passed, wall);
 }

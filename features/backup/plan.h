@@ -76,7 +76,7 @@ usec_t backup_next_drill(const struct backup_plan *plan, const struct backup_dut
 bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* Returns whether a scheduled verification for @duty should start now. None is due while damage is known: that alert
  * stays until a full verification succeeds, so checking a sample would add nothing. */
-bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+bool backup_verification_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* Returns whether a drill for @duty should start now. */
 bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* Returns whether the newest point is older than the policies allow, or the first point has been awaited for that
@@ -85,7 +85,7 @@ bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty 
 /* [any] Returns whether the repository's last verification has failed. */
 bool backup_verification_has_failed(const struct store_repository *row, usec_t wall);
 /* [any] Returns whether the repository's last drill has not passed: it has failed, or is still running. */
-bool backup_drill_is_open(const struct store_repository *row, usec_t wall);
+bool backup_drill_is_unconfirmed(const struct store_repository *row, usec_t wall);
 /* [any] Returns whether no verification has succeeded for two days longer than @rules allow. */
 bool backup_verification_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall);
 /* [any] Returns whether no drill has passed for two days longer than @rules allow. */

@@ -178,7 +178,8 @@ static bool read_name(struct search *s, struct backup_source *source)
 	if (s->naming_time > NAMING_FOR)
 		return false;
 	s->task->spec.source = *source;
-	if (run(s, &op) == 0 && op.n_points > 0 && subject_name_suits(op.points[op.n_points - 1].vm, source->key.uuid))
+	if (run(s, &op) == 0 && op.n_points > 0 &&
+	    subject_name_is_valid(op.points[op.n_points - 1].vm, source->key.uuid))
 		backup_source_rename(source, op.points[op.n_points - 1].vm);
 	operation_close(&op);
 	s->naming_time += clock_boottime() - began;
@@ -196,7 +197,7 @@ static bool may_be_renamed_to(const struct backup_source *source, const char *wa
 {
 	const char *disk = strrchr(source->vm, '.'), *wanted_disk = strrchr(wanted, '.');
 
-	if (wanted[0] && !subject_name_suits(wanted, source->key.uuid))
+	if (wanted[0] && !subject_name_is_valid(wanted, source->key.uuid))
 		return false;
 	if (subject_kind(source->key.uuid) != SUBJECT_VOLUME)
 		return subject_kind(source->key.uuid) == SUBJECT_VM;
@@ -286,7 +287,7 @@ static void list_source(struct search *s, size_t source)
 		warn(s, &op);
 	s->found.points = xrealloc(s->found.points, (s->found.n_points + op.n_points + 1) * sizeof *s->found.points);
 	for (size_t i = op.n_points; i-- > 0;) {
-		bool counts = !catalog_is_discarded(&op.points[i]);
+		bool counts = !catalog_is_safety_snapshot(&op.points[i]);
 
 		if (builtin_is_temporary(&op.points[i]))
 			continue;

@@ -171,7 +171,7 @@ static int verify_sample(struct task *t)
 	return rc;
 }
 
-void repository_sample(struct task *t)
+void repository_verify_scheduled(struct task *t)
 {
 	const struct backup_source *source = &t->spec.source;
 
@@ -418,10 +418,10 @@ static void pack_losses(const struct operation *op, struct pack *p)
 }
 
 /* An error is answered with PROTO_E_INVALID, because the real command reports a failed job with that code. */
-void repository_foresee(struct task *t)
+void repository_dry_run(struct task *t)
 {
-	struct operation op = {.task = t,
-			       .request = {.operation = REPOSITORY_FORESEE, .accept_loss = t->spec.accept_loss}};
+	struct operation op = {
+		.task = t, .request = {.operation = REPOSITORY_COLLECT_DRY_RUN, .accept_loss = t->spec.accept_loss}};
 	int rc = t->spec.point[0] ? check_forget(t) : task_call(t, retention_cb, &op.request.keep);
 
 	text_fit(op.request.point, sizeof op.request.point, t->spec.point);

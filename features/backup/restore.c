@@ -163,7 +163,7 @@ static int create_vm(struct task *t, struct definition_changes *changes, bool ca
 		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
 					     "restore to plain volumes with --decrypt", &t->error);
 	if (rc == 0)
-		rc = guards_adopt_for_job(t, &point);
+		rc = guards_apply_for_job(t, &point);
 	if (rc == 0)
 		rc = find_differences(t, &point, changes);
 	if (rc == 0)

@@ -127,7 +127,7 @@ static int check(struct task *t)
 	return rc;
 }
 
-void rollback_admit(struct task *t)
+void rollback_precheck(struct task *t)
 {
 	if (check(t) != -EINVAL)
 		t->error = (struct err){0};

@@ -135,7 +135,7 @@ static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
 	struct store_job job;
 
-	if (sites_manage(t) || senders_manage(t) || channels_manage(t) || carriers_manage(t) ||
+	if (sites_manage(t) || senders_manage(t) || channels_manage(t) || config_watch_manages(t) ||
 	    t->builtin.is_background)
 		return true;
 	if (t->deadline)
@@ -353,8 +353,8 @@ static const struct backup_duty *choose_verification(const struct backups *b)
 	for (size_t i = 0; i < plan->n_duties; i++) {
 		const struct backup_duty *duty = &plan->duties[i];
 
-		if (!backup_sample_is_due(plan, duty, wall) || !can_back_up_here(b, duty) ||
-		    count_tasks(b, repository_sample, duty->key.target) > 0)
+		if (!backup_verification_is_due(plan, duty, wall) || !can_back_up_here(b, duty) ||
+		    count_tasks(b, repository_verify_scheduled, duty->key.target) > 0)
 			continue;
 		if (!best || last_verification(plan, duty) < last_verification(plan, best))
 			best = duty;
@@ -374,7 +374,7 @@ static void start_duty(struct backups *b, const struct backup_duty *duty, void (
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, b->config.cluster);
 	memcpy(t->spec.source.vm, duty->vm, sizeof t->spec.source.vm);
 	t->rules = backup_plan_rules(&b->plan, duty);
-	t->is_writer = run != repository_sample;
+	t->is_writer = run != repository_verify_scheduled;
 	note_scheduled(b, t, false);
 	task_start(b, t);
 }
@@ -443,10 +443,10 @@ void backups_step(struct backups *b)
 		return;
 	has_drill = run_jobs(b);
 	sites_step(b);
-	carriers_step(b);
+	config_watch_step(b);
 	duty = choose_duty(b);
 	start_duty(b, duty, run_of(duty));
-	start_duty(b, choose_verification(b), repository_sample);
+	start_duty(b, choose_verification(b), repository_verify_scheduled);
 	caches_step(b, now);
 	probes_step(b, now);
 	expiry_step(b, now);
@@ -489,12 +489,12 @@ void backups_check_rollback(struct backups *b, struct request *r, const struct b
 	const struct backup_query query = {.index = index,
 					   .time_max = is_dry_run ? DRY_RUN_TIME_MAX : PRECHECK_TIME_MAX};
 
-	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_admit);
+	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_precheck);
 }
 
-void backups_foresee(struct backups *b, struct request *r, const struct backup_job *job)
+void backups_dry_run_deletion(struct backups *b, struct request *r, const struct backup_job *job)
 {
-	start_query(b, r, &(struct backup_query){0}, job, repository_foresee);
+	start_query(b, r, &(struct backup_query){0}, job, repository_dry_run);
 }
 
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query)

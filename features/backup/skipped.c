@@ -105,8 +105,8 @@ static void find_unprotected(struct store *store, const struct node *node, const
 	name_disks(store, disks, n, set, ret);
 }
 
-void skipped_find_gap(struct store *store, const struct node *node, const struct store_vm *vm,
-		      struct skipped_disks *ret)
+void skipped_find_unprotected(struct store *store, const struct node *node, const struct store_vm *vm,
+			      struct skipped_disks *ret)
 {
 	struct buf tokens = {0};
 

@@ -24,11 +24,11 @@ uint32_t skipped_by_snapshots(struct store *store, const struct node *node, cons
 
 /* [loop] Finds the disks of @vm that have no current backup: those that backups leave out now, and those that the
  * newest point has left out. @vm may be NULL. */
-void skipped_find_gap(struct store *store, const struct node *node, const struct store_vm *vm,
-		      struct skipped_disks *ret);
+void skipped_find_unprotected(struct store *store, const struct node *node, const struct store_vm *vm,
+			      struct skipped_disks *ret);
 
-/* [loop] Like skipped_find_gap(), but for the VM and the newest point of the repository @row. The result is empty for a
- * built-in repository. */
+/* [loop] Like skipped_find_unprotected(), but for the VM and the newest point of the repository @row. The result is
+ * empty for a built-in repository. */
 void skipped_find_in(struct store *store, const struct node *node, const struct store_repository *row,
 		     struct skipped_disks *ret);
 

@@ -56,7 +56,7 @@ const char *subject_bare_name(const char *name)
 	return name + strlen(kinds[kind_of_name(name)].prefix);
 }
 
-bool subject_name_suits(const char *name, const char *uuid)
+bool subject_name_is_valid(const char *name, const char *uuid)
 {
 	return kind_of_name(name) == subject_kind(uuid) && strlen(name) < NAME_BYTES_MAX &&
 	       name_is_valid(subject_bare_name(name));

@@ -34,7 +34,7 @@ const char *subject_prefix(enum subject_kind kind);
 const char *subject_bare_name(const char *name);
 
 /* [any] Returns whether @name is a valid name for the kind of subject that has the ID @uuid. */
-bool subject_name_suits(const char *name, const char *uuid);
+bool subject_name_is_valid(const char *name, const char *uuid);
 
 /* [any] Returns the word to print before @name in a message: "vm " for a VM, and "" for subjects with a prefix. */
 const char *subject_noun(const char *name);

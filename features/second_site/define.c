@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-bool define_is_sibling(const struct pass *p, const char *vm, struct site_vm *ret)
+bool define_is_sibling(const struct standby_sync *p, const char *vm, struct site_vm *ret)
 {
 	struct store *store = p->task->backups->config.store;
 	char plan[NAME_BYTES_MAX];
@@ -21,10 +21,10 @@ bool define_is_sibling(const struct pass *p, const char *vm, struct site_vm *ret
  * the plan copies no projects, so the standby stays in its current project. */
 static void consult_configuration(struct store *store, struct local *local)
 {
-	const struct pass *p = local->pass;
+	const struct standby_sync *p = local->pass;
 	struct site_note note;
 
-	if (!fate_in_configuration(store, p->row.uuid, &note))
+	if (!peer_state_from_configuration(store, p->row.uuid, &note))
 		return;
 	local->is_outdated = note.time > p->newest.time;
 	text_fit(local->project, sizeof local->project, local->is_outdated ? note.project : PROJECT_DEFAULT);
@@ -63,7 +63,7 @@ static int choose_cb(struct task *t, void *arg)
 	struct local *local = arg;
 
 	if (local->has_notes && !site_is_volume(t->job.object) && !store_target_is_builtin(t->spec.source.key.target))
-		fate_note_point(local->pass, &local->commands);
+		peer_state_note_point(local->pass, &local->commands);
 	nics_choose(local);
 	return disks_choose(local);
 }
@@ -86,7 +86,7 @@ static bool is_node_file(const struct msgpack_object *vm, const char *key, const
 }
 
 /* Returns -EINVAL unless the document @vm from the backup describes this member and is safe to apply. */
-static int check_document(const struct pass *pass, const struct msgpack_object *vm,
+static int check_document(const struct standby_sync *pass, const struct msgpack_object *vm,
 			  const struct command_restore_begin *identity)
 {
 	if (site_is_volume(pass->row.vm))
@@ -138,7 +138,7 @@ static void adapt_vm(const struct local *local, struct pack *p)
  * free the needed names and addresses. */
 static int adapt(struct local *local, struct pack *p)
 {
-	struct pass *pass = local->pass;
+	struct standby_sync *pass = local->pass;
 	int rc = task_call(pass->task, choose_cb, local);
 
 	if (rc == 0)
@@ -158,7 +158,7 @@ static int adapt(struct local *local, struct pack *p)
 
 /* Reads the definition in the backup, validates it, and packs its adapted form into @p. @ret and @ret_images get the
  * VM's identity and images. */
-static int pack_document(struct pass *pass, struct local *local, struct command_restore_begin *ret,
+static int pack_document(struct standby_sync *pass, struct local *local, struct command_restore_begin *ret,
 			 struct buf *ret_images, struct pack *p)
 {
 	const struct definition_changes changes = {.name = "",
@@ -200,7 +200,7 @@ static int call_site_define(const struct local *local, const struct buf *documen
 }
 
 /* Builds the standby's document, and commits it together with the row in @put. */
-static int submit(struct pass *pass, struct local *local, struct command_site_put *put)
+static int submit(struct standby_sync *pass, struct local *local, struct command_site_put *put)
 {
 	struct buf documents = {0}, images = {0}, encoded = {0};
 	struct command_restore_begin identity = {0};
@@ -219,7 +219,7 @@ static int submit(struct pass *pass, struct local *local, struct command_site_pu
 		memcpy(put->machine, identity.machine, sizeof put->machine);
 	}
 	put->images = identity.images;
-	pass_prepare(pass, put);
+	standby_sync_prepare(pass, put);
 	site_put_encode(put, &encoded);
 	if (rc == 0)
 		rc = call_site_define(local, &documents, &encoded);
@@ -239,7 +239,7 @@ static int read_uuid_cb(struct task *t, void *row)
 	return 0;
 }
 
-int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
+int define_standby(struct standby_sync *p, struct command_site_put *put, bool is_test)
 {
 	struct local *local = xcalloc(1, sizeof *local);
 	int rc;
@@ -256,7 +256,7 @@ int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
 	if (rc == 0 && !p->row.uuid[0])
 		rc = task_call(p->task, read_uuid_cb, &p->row);
 	if (rc == 0)
-		pass_committed(p);
+		standby_sync_committed(p);
 	else
 		p->row = p->view.row;
 	buf_free(&local->before);

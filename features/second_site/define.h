@@ -10,7 +10,7 @@
 /* The context for building a standby's definition: the VM's current state at this site, and the volumes and addresses
  * chosen for the new definition. */
 struct local {
-	struct pass *pass;
+	struct standby_sync *pass;
 	bool is_test;
 	bool is_update; /* the disks are about to be overwritten */
 	size_t nodes, n_disks;
@@ -40,7 +40,7 @@ struct local {
 
 /* [loop] Returns true if @vm is a standby that follows the same peer as @p, or a standby that is in no plan. Stores the
  * row of @vm in @ret. */
-bool define_is_sibling(const struct pass *p, const char *vm, struct site_vm *ret);
+bool define_is_sibling(const struct standby_sync *p, const char *vm, struct site_vm *ret);
 
 /* ---- disks.c ---- */
 
@@ -58,7 +58,7 @@ void disks_pack_volume(const struct local *local, struct pack *p);
 bool disks_is_own(struct store *store, const struct site_vm *row, const struct store_volume *v);
 /* Deletes the root disks that a container's standby no longer uses. A failure is only logged, because the next update
  * tries again. */
-void disks_delete_roots(struct pass *p);
+void disks_delete_roots(struct standby_sync *p);
 
 /* ---- nics.c ---- */
 

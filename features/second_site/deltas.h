@@ -17,7 +17,7 @@
 #define DELTAS_PER_RPO      5
 #define DELTAS_PATIENCE_SEC 10
 
-struct pass;
+struct standby_sync;
 
 /* ---- channel.c ---- */
 
@@ -67,23 +67,23 @@ void senders_await(struct task *t, const struct repository_delta *place);
 
 /* Applies the deltas that are already on the target. With @stops_at_point, it stops once the disks are newer than the
  * backup p->newest. Returns -ECANCELED if the row, its request or the primary has changed meanwhile. */
-int follow_catch_up(struct pass *p, bool stops_at_point) KEDGE_MUST_CHECK;
+int follow_catch_up(struct standby_sync *p, bool stops_at_point) KEDGE_MUST_CHECK;
 /* Applies deltas as they arrive. Returns when a delta is overdue or announces a new backup, which may have a new
  * definition. After a failed update, it also returns after the plan's interval, so that the update is retried. Errors
  * are left for the next sync pass to report. */
-void follow_stream(struct pass *p);
+void follow_stream(struct standby_sync *p);
 /* Reads the position in the delta chain that the open backup p->point records (D3). */
-void follow_read_place(const struct pass *p, struct repository_delta *ret);
+void follow_read_place(const struct standby_sync *p, struct repository_delta *ret);
 
 /* ---- update.c ---- */
 
 /* Calls update_standby(), unless deltas have already brought the disks beyond the backup p->point. In that case, only
  * the backup's definition is applied (D3). */
-int update_unless_passed(struct pass *p) KEDGE_MUST_CHECK;
+int update_unless_passed(struct standby_sync *p) KEDGE_MUST_CHECK;
 /* Writes the deltas that @op has fetched to the standby's disks, and commits the new position (D4). These are the
  * deltas after the number @after, up to and including @delta. An error of the last update from a backup stays in the
  * row, because deltas do not correct it. */
-int update_by_deltas(struct pass *p, struct operation *op, uint64_t after,
+int update_by_deltas(struct standby_sync *p, struct operation *op, uint64_t after,
 		     const struct repository_delta *delta) KEDGE_MUST_CHECK;
 
 #endif

@@ -103,7 +103,7 @@ static bool fits(const struct local *local, const struct store_volume *v, const 
 static bool may_reuse(const struct local *local, const struct store_volume *v, const struct msgpack_object *disk)
 {
 	char own[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
-	const struct pass *p = local->pass;
+	const struct standby_sync *p = local->pass;
 	struct store *store = store_of(local);
 	struct site_note note;
 
@@ -166,7 +166,7 @@ static bool is_leftover(const struct local *local, const struct store_volume *v)
  * earlier release has detached it, or if it was used since. */
 static bool was_replicated(const struct local *local, const struct store_volume *v)
 {
-	const struct pass *p = local->pass;
+	const struct standby_sync *p = local->pass;
 	size_t n = strlen(p->row.vm);
 
 	return store_site_volume_role(store_of(local), v->name) == SITE_STANDBY ||
@@ -179,7 +179,7 @@ static bool was_replicated(const struct local *local, const struct store_volume 
  * detach it. */
 static int free_name(struct local *local, const struct store_volume *v)
 {
-	const struct pass *p = local->pass;
+	const struct standby_sync *p = local->pass;
 	char plan[NAME_BYTES_MAX];
 	struct site_vm row;
 
@@ -276,7 +276,7 @@ int disks_choose(struct local *local)
 
 int disks_check_encryption(const struct local *local)
 {
-	const struct pass *pass = local->pass;
+	const struct standby_sync *pass = local->pass;
 	const struct msgpack_object *definition = pass->point.definition.root;
 	const struct msgpack_object *disks = unpack_key(definition_document(definition), "disks");
 	struct err *e = &pass->task->error;
@@ -359,7 +359,7 @@ void disks_pack(const struct local *local, struct pack *p)
 static int find_roots_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
-	const struct pass *p = arg;
+	const struct standby_sync *p = arg;
 
 	for (struct site_note note = {0}; store_site_note_next(store, NOTE_LEFTOVER, &note);) {
 		struct command_volume_delete deletion = {0};
@@ -376,7 +376,7 @@ static int find_roots_cb(struct task *t, void *arg)
 	return 0;
 }
 
-void disks_delete_roots(struct pass *p)
+void disks_delete_roots(struct standby_sync *p)
 {
 	if (site_commit_found(p->task, find_roots_cb, p) < 0)
 		log_debug("vm %s: former root disks not deleted: %s", p->row.vm, p->task->error.text);

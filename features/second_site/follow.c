@@ -23,7 +23,7 @@
 
 /* The state of a sync pass while it applies deltas. */
 struct follower {
-	struct pass *pass;
+	struct standby_sync *pass;
 	struct operation op;
 	usec_t period, confirmed;
 	uint64_t serial;        /* the serial number of the job's request, or 0 */
@@ -44,14 +44,14 @@ static const char *point_of(const struct site_vm *row)
 
 /* Returns true if the plan has an RPO, and the member is a standby on this node whose disks are based on a backup of
  * the other site. A standby that a job holds at an earlier backup gets no deltas (S8). */
-static bool may_follow_deltas(const struct pass *p)
+static bool may_follow_deltas(const struct standby_sync *p)
 {
 	return p->plan.rpo && !p->at[0] && p->newest.id[0] && p->view.exists && p->row.role == SITE_STANDBY &&
 	       !p->row.is_own && point_of(&p->row)[0] && p->primary == p->task->backups->config.self &&
 	       !store_target_is_builtin(p->task->spec.source.key.target);
 }
 
-void follow_read_place(const struct pass *p, struct repository_delta *ret)
+void follow_read_place(const struct standby_sync *p, struct repository_delta *ret)
 {
 	int fd = operation_file(&p->point.show, FILE_DELTAS);
 	struct repository_step place = {0};
@@ -68,7 +68,7 @@ void follow_read_place(const struct pass *p, struct repository_delta *ret)
  * advance them without changing the row's version (H2). */
 static void note_heartbeat(struct follower *f, const struct site_vm *row)
 {
-	struct pass *p = f->pass;
+	struct standby_sync *p = f->pass;
 	struct site_reports reports;
 
 	store_site_reports(p->task->backups->config.store, row->vm, &reports);
@@ -90,7 +90,7 @@ static int refresh_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	struct follower *f = arg;
-	const struct pass *p = f->pass;
+	const struct standby_sync *p = f->pass;
 	const struct store_volume *disks = site_disks(config->store, config->node, t->job.object, &f->n_disks);
 	char content[SITE_DISKS_BYTES];
 	struct site_vm row;
@@ -202,7 +202,7 @@ static int read_head(struct follower *f)
 }
 
 /* Initializes @f at the standby's position, and starts kedge-backup. The caller closes f->op, also after a failure. */
-static int open_follower(struct follower *f, struct pass *p, uint64_t serial)
+static int open_follower(struct follower *f, struct standby_sync *p, uint64_t serial)
 {
 	int rc;
 
@@ -232,7 +232,7 @@ static int apply_any(struct follower *f)
 	return rc == 0 && f->chain != chain ? apply_next(f) : rc;
 }
 
-int follow_catch_up(struct pass *p, bool stops_at_point)
+int follow_catch_up(struct standby_sync *p, bool stops_at_point)
 {
 	usec_t began = clock_cluster(), end = clock_boottime() + BEFORE_POINT_MAX;
 	struct follower f;
@@ -250,7 +250,7 @@ int follow_catch_up(struct pass *p, bool stops_at_point)
 }
 
 /* Returns true if the standby's data is so old that the other site is probably down. */
-static bool is_silent(const struct pass *p)
+static bool is_silent(const struct standby_sync *p)
 {
 	return backup_age(p->row.deltas.current ? p->row.deltas.current : p->row.point_time, clock_cluster()) >
 	       SILENT_RPOS * (p->plan.rpo > OVERDUE_MIN ? p->plan.rpo : OVERDUE_MIN);
@@ -260,7 +260,7 @@ static bool is_silent(const struct pass *p)
  * because only the next heartbeat can say that no delta is due. */
 static usec_t delta_timeout(const struct follower *f)
 {
-	const struct pass *p = f->pass;
+	const struct standby_sync *p = f->pass;
 	usec_t overdue = (OVERDUE_PERIODS + (f->sent != 0)) * f->period;
 
 	if (overdue < OVERDUE_MIN)
@@ -301,7 +301,7 @@ static int await_next(struct follower *f)
 	return rc == 0 ? confirm(f, true) : rc;
 }
 
-void follow_stream(struct pass *p)
+void follow_stream(struct standby_sync *p)
 {
 	usec_t end = p->row.error[0] ? clock_boottime() + p->plan.interval : USEC_INFINITY;
 	char newest[DIGEST_BYTES_MAX];

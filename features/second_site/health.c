@@ -72,7 +72,7 @@ void site_find_obstacles(const struct backups *b, const struct recovery_plan_spe
 			vms[standbys[i]].run = true;
 	forecast = xrealloc(NULL, sizeof *forecast);
 	scheduler_forecast(&view, forecast);
-	outlook_find_obstacle(b, plan, lack);
+	failover_preview_find_obstacle(b, plan, lack);
 	for (size_t i = 0; i < n; i++)
 		if (standbys[i] >= 0 && lack[0])
 			memcpy(ret->of[i], lack, sizeof lack);

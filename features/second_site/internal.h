@@ -22,7 +22,7 @@ struct lineage {
 };
 
 /* The state of one sync pass for one member. */
-struct pass {
+struct standby_sync {
 	struct task *task;
 	struct recovery_plan_spec plan;
 	struct site_view view;         /* view.row is the row as last read or committed */
@@ -43,43 +43,44 @@ struct pass {
 
 /* Runs one sync pass for the member t->job.object, and records the outcome in its row. A job fails with the error that
  * it finds there, so transient errors are retried first if a job is waiting. */
-void site_pass_run(struct task *t);
+void standby_sync_run(struct task *t);
 /* [any] Returns true if the next sync pass for @row takes a backup. The task of such a pass must have `is_writer`
  * set. */
-bool pass_takes_point(const struct site_vm *row, bool exists);
+bool standby_sync_takes_point(const struct site_vm *row, bool exists);
 /* Commits p->row in one log entry, after the commands in @before, which may be NULL. The caller sets the fields of @put
  * other than the row and the expected version. A failure resets p->row to the stored row. */
-int pass_commit(struct pass *p, struct command_site_put *put, const struct buf *before) KEDGE_MUST_CHECK;
+int standby_sync_commit(struct standby_sync *p, struct command_site_put *put,
+			const struct buf *before) KEDGE_MUST_CHECK;
 /* Gives p->row a new version, and copies the row and the expected version into @put. For callers that send @put
  * themselves. */
-void pass_prepare(struct pass *p, struct command_site_put *put);
+void standby_sync_prepare(struct standby_sync *p, struct command_site_put *put);
 /* Records that the command from standby_sync_prepare() was committed, so that p->row is now the stored row. */
-void pass_committed(struct pass *p);
+void standby_sync_committed(struct standby_sync *p);
 /* [any] Returns a random number that is not 0 and fits into SQLite's signed integers. */
 uint64_t site_random(void);
 
 /* Opens the backup task->spec.point as p->point, and reads p->lineage from its definition. */
-int pass_open_point(struct pass *p) KEDGE_MUST_CHECK;
+int standby_sync_open_point(struct standby_sync *p) KEDGE_MUST_CHECK;
 
 /* ---- test_snapshot.c ---- */
 
 /* Copies the standby's disks to the built-in storage before a test (S7). Sets p->row.origin to the ID of the backup
  * that the disks hold. */
-int test_snapshot_take(struct pass *p) KEDGE_MUST_CHECK;
+int test_snapshot_take(struct standby_sync *p) KEDGE_MUST_CHECK;
 /* If @rc is the error of a failed update after a test, restores the disks from the snapshot taken before the test.
  * Returns @rc, or the error of that restore. */
-int test_snapshot_fall_back(struct pass *p, int rc) KEDGE_MUST_CHECK;
+int test_snapshot_fall_back(struct standby_sync *p, int rc) KEDGE_MUST_CHECK;
 
 /* ---- update.c ---- */
 
 /* Brings the standby's definition and disks to the state of the backup p->point (S3). If the standby is missing, it is
  * only created, and a later sync pass fills its disks. The disks are locked only once the target has proved to work. */
-int update_standby(struct pass *p) KEDGE_MUST_CHECK;
+int update_standby(struct standby_sync *p) KEDGE_MUST_CHECK;
 
 /* ---- define.c ---- */
 
 /* Applies the VM definition of the backup p->point, adapted to this site, and commits p->row with @put in the same log
  * entry. With @is_test, the NICs are connected to the test networks (S7). */
-int define_standby(struct pass *p, struct command_site_put *put, bool is_test) KEDGE_MUST_CHECK;
+int define_standby(struct standby_sync *p, struct command_site_put *put, bool is_test) KEDGE_MUST_CHECK;
 
 #endif

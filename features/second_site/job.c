@@ -36,7 +36,7 @@ static int reload_member_cb(struct task *t, void *arg)
 		strcmp(state, "running") == 0 || (vm && !m->is_wanted && strcmp(vm->reason, REASON_COMPLETED) == 0);
 	move_classify(m);
 	m->has_notes = store_level(config->store) >= FEATURE_SITE_NOTES;
-	m->fate = fate_in_job(config->store, &m->view.row, &t->spec);
+	m->fate = peer_state_start_blockers(config->store, &m->view.row, &t->spec);
 	m->leads = node_leads(config->node);
 	site_find_stall(config->store, config->node, &m->view, &m->stall);
 	if (!m->stall.is_certain)
@@ -209,7 +209,7 @@ static int follow_names(struct move *m)
 static bool may_start(const struct move *m)
 {
 	if (m->fate && !m->task->spec.no_start)
-		task_warn(m->task, "VM '%s' was not started, because it was %s", m->vm, fate_name(m->fate));
+		task_warn(m->task, "VM '%s' was not started, because it was %s", m->vm, peer_state_name(m->fate));
 	return !m->fate && !m->task->spec.no_start;
 }
 
@@ -324,7 +324,7 @@ static int hand_over(struct move *m)
 	int rc = task_call(m->task, check_addresses_cb, &m->plan);
 
 	if (rc == 0)
-		rc = carriers_publish(m->task, m->plan.target);
+		rc = config_watch_await_backup(m->task, m->plan.target);
 	if (rc == 0)
 		rc = ask_all(m, request_backup);
 	if (rc == -EINVAL)
@@ -362,7 +362,7 @@ static int request_sync(struct move *m)
 
 static int request_test(struct move *m)
 {
-	int rc = is_standby(m) ? move_warn_of_cut(m) : 0;
+	int rc = is_standby(m) ? move_warn_of_removed_nic(m) : 0;
 
 	return rc == 0 && is_standby(m) ? request_pass(m, SITE_TEST) : rc;
 }
@@ -500,7 +500,7 @@ static int decide_activate(struct move *m, struct command_site_put *put, struct 
 	row->is_released = false;
 	row->point[0] = row->error[0] = '\0';
 	if (m->fate & NOTE_ISOLATED && !m->view.is_isolated)
-		fate_isolate(m->vm, ret);
+		peer_state_isolate(m->vm, ret);
 	if (!m->is_wanted && may_start(m))
 		append_run_command(m, true, false, ret);
 	return 0;
@@ -523,7 +523,7 @@ static int activate_all(struct move *m)
 
 	if (rc == 0)
 		rc = dormant_wake(m->task, &m->plan, true);
-	return rc < 0 || m->late.code ? report_late_error(m, rc) : carriers_check(m->task, false);
+	return rc < 0 || m->late.code ? report_late_error(m, rc) : config_watch_check(m->task, false);
 }
 
 /* Like check_ready(), but a planned failover also checks the objects, and skips members with this site's data. */
@@ -538,7 +538,7 @@ static int check_complete(struct move *m)
 		skip_failed_member(m, m->member);
 		return 0;
 	}
-	return rc == 0 && m->action == SITE_FAIL_OVER && is_standby(m) ? carriers_check(m->task, true) : rc;
+	return rc == 0 && m->action == SITE_FAIL_OVER && is_standby(m) ? config_watch_check(m->task, true) : rc;
 }
 
 static int fail_over(struct move *m)
@@ -564,7 +564,7 @@ static int fail_over(struct move *m)
 
 static int run(struct move *m)
 {
-	int rc = carriers_await(m->task, reads_target(m));
+	int rc = config_watch_await(m->task, reads_target(m));
 
 	if (rc == 0)
 		rc = move_select(m);

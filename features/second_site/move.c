@@ -101,12 +101,12 @@ static int warn_of_removed_nic_cb(struct task *t, void *arg)
 	char network[NAME_BYTES_MAX];
 
 	if (store_level(t->backups->config.store) >= FEATURE_STACK_RECOVERY && !t->warning[0] &&
-	    nics_find_cut(t->backups->config.store, &m->plan, m->vm, network))
-		task_warn(t, "VM '%s' " NICS_CUT, m->vm, network);
+	    nics_find_removed_in_test(t->backups->config.store, &m->plan, m->vm, network))
+		task_warn(t, "VM '%s' " NICS_REMOVED_WARNING, m->vm, network);
 	return 0;
 }
 
-int move_warn_of_cut(struct move *m)
+int move_warn_of_removed_nic(struct move *m)
 {
 	return task_call(m->task, warn_of_removed_nic_cb, m);
 }
@@ -118,8 +118,8 @@ int move_await_health(struct move *m)
 	int rc = 0;
 
 	text_fit(life.vm, sizeof life.vm, m->vm);
-	while (rc == 0 && (rc = liveness_look(m->task, &life)) == 0) {
-		if (liveness_is_good(m->task, &life))
+	while (rc == 0 && (rc = liveness_refresh(m->task, &life)) == 0) {
+		if (liveness_is_healthy(m->task, &life))
 			return 1;
 		if (!life.is_wanted || clock_boottime() >= end)
 			break;

@@ -38,7 +38,7 @@ void move_classify(struct move *m);
 /* Updates the members that the plan selects by stack or label, so that the job includes VMs created just now. */
 int move_select(struct move *m) KEDGE_MUST_CHECK;
 /* Adds a warning to the job if a test removes a NIC of m->vm. */
-int move_warn_of_cut(struct move *m) KEDGE_MUST_CHECK;
+int move_warn_of_removed_nic(struct move *m) KEDGE_MUST_CHECK;
 /* Waits up to the plan's timeout for the container m->vm to become healthy. Returns 1 if it does, 0 if it does not, or
  * an error. In the second case, m->late gets the reason unless it already holds a failure. */
 int move_await_health(struct move *m) KEDGE_MUST_CHECK;

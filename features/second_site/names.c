@@ -52,7 +52,7 @@ static bool needs_name(const struct backups_config *config, const char *vm, stru
 	struct site_view v;
 
 	site_view_load(config->store, config->node, vm, &v);
-	fate_of(config->store, &v.row, ret);
+	peer_state_of(config->store, &v.row, ret);
 	return v.exists && v.row.role == SITE_STANDBY && !v.row.is_own &&
 	       (ret->flags & NOTE_REPLACED || (ret->vm[0] && strcmp(ret->vm, vm) != 0));
 }

@@ -86,7 +86,8 @@ static size_t read_mappings(const struct recovery_plan_spec *plan, const struct 
 	return n;
 }
 
-bool nics_find_cut(struct store *store, const struct recovery_plan_spec *plan, const char *vm, char ret[NAME_BYTES_MAX])
+bool nics_find_removed_in_test(struct store *store, const struct recovery_plan_spec *plan, const char *vm,
+			       char ret[NAME_BYTES_MAX])
 {
 	struct network_mapping nics[VM_CARDS_MAX];
 	struct buf stored = {0};
@@ -166,7 +167,7 @@ static bool must_give_up_address(struct store *store, struct local *local, const
 				 const char *network, const char *key, bool is_managed)
 {
 	char value[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
-	const struct pass *p = local->pass;
+	const struct standby_sync *p = local->pass;
 	struct store_resource resource;
 	struct site_note note;
 	struct buf edits = local->before;

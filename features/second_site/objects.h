@@ -10,24 +10,24 @@
 #include "features/backup/rebuild/rebuild.h"
 #include "store/backups/site_notes.h"
 
-struct pass;
+struct standby_sync;
 
 /* ---- config_watch.c: one task per plan, on the leader, watches the other site's configuration ---- */
 
 /* [loop] On the leader, starts a configuration watcher for each plan. Cancels the watchers that are no longer
  * needed. */
-void carriers_step(struct backups *b);
+void config_watch_step(struct backups *b);
 /* [any] Returns true if @t is a configuration watcher. */
-bool carriers_manage(const struct task *t);
+bool config_watch_manages(const struct task *t);
 /* Waits until the configuration watcher of the job's plan is idle; it stays idle during the job. With @is_needed, the
  * watcher first reads the other site's configuration once more. Returns -EREMOTE if this node is not the leader. */
-int carriers_await(struct task *t, bool is_needed) KEDGE_MUST_CHECK;
+int config_watch_await(struct task *t, bool is_needed) KEDGE_MUST_CHECK;
 /* Waits until this site's current configuration is backed up on @target, if a policy backs it up there. Returns -EINVAL
  * if that backup fails or takes too long. */
-int carriers_publish(struct task *t, const char *target) KEDGE_MUST_CHECK;
+int config_watch_await_backup(struct task *t, const char *target) KEDGE_MUST_CHECK;
 /* Returns -EINVAL if an object that the job's plan needs could not be created here. If the object exists but has a
  * problem, that is an error with @is_strict, and otherwise a warning. */
-int carriers_check(struct task *t, bool is_strict) KEDGE_MUST_CHECK;
+int config_watch_check(struct task *t, bool is_strict) KEDGE_MUST_CHECK;
 
 /* [loop] Returns true if @plan exists and its peer is not @peer. */
 bool site_has_other_peer(struct store *store, const char *plan, const char *peer);
@@ -38,7 +38,7 @@ int site_commit_found(struct task *t, task_function find, void *arg) KEDGE_MUST_
 /* ---- object_sync.c ---- */
 
 /* The state of one run that copies objects from the other site's configuration. */
-struct carry {
+struct object_sync {
 	struct rebuild rebuild; /* holds the other site's configuration */
 	const struct recovery_plan_spec *plan;
 	struct rebuild_item *followed[RECOVERY_VMS_MAX]; /* the VMs that are active at the other site, and not here */
@@ -54,38 +54,38 @@ struct carry {
 
 /* Creates and updates the objects that the VMs in c->followed need, and deletes copies that are no longer needed. A
  * problem with an object is recorded in that object's note. */
-int carry_objects(struct carry *c) KEDGE_MUST_CHECK;
+int object_sync_run(struct object_sync *c) KEDGE_MUST_CHECK;
 
 /* ---- translate.c ---- */
 
 /* [loop] Packs the spec of the other site's object @item, adapted to this site. @own is the object's current spec here,
  * or NULL, and @is_copy is true if a plan has created that object. A secret from Vault becomes a plain secret, with the
  * value that the other site has read. Returns -EINVAL if a load balancer lacks an address for this site. */
-int translate_spec(const struct carry *c, const struct rebuild_item *item, const struct msgpack_object *own,
+int translate_spec(const struct object_sync *c, const struct rebuild_item *item, const struct msgpack_object *own,
 		   bool is_copy, struct buf *ret) KEDGE_MUST_CHECK;
 /* [any] Packs the list of objects to which @item refers, with the networks mapped to this site's names. */
-void translate_references(const struct carry *c, const struct rebuild_item *item, struct buf *ret);
+void translate_references(const struct object_sync *c, const struct rebuild_item *item, struct buf *ret);
 
 /* ---- peer_state.c: functions are [loop] unless marked otherwise ---- */
 
 /* Appends the commands that record the VM's name and run state as of the backup p->point. The name is left out if a job
  * has selected an earlier backup, so that the standby does not get an old name back. */
-void fate_note_point(const struct pass *p, struct buf *ret);
+void peer_state_note_point(const struct standby_sync *p, struct buf *ret);
 /* Looks up the plan's VMs in the other site's configuration, and fills in `followed` and `notes` of @carry, the state
  * of an object sync. */
-int fate_read_configuration_cb(struct task *t, void *carry);
+int peer_state_read_configuration_cb(struct task *t, void *carry);
 /* Reads the state of the VM @uuid as of the other site's configuration. Returns false if that is unknown. */
-bool fate_in_configuration(struct store *store, const char *uuid, struct site_note *ret);
+bool peer_state_from_configuration(struct store *store, const char *uuid, struct site_note *ret);
 /* Reads the VM's state at the other site, from its backup or from that site's configuration, whichever is newer
  * (S14). */
-void fate_of(struct store *store, const struct site_vm *row, struct site_note *ret);
+void peer_state_of(struct store *store, const struct site_vm *row, struct site_note *ret);
 /* Returns the flags that keep @job from starting the VM: NOTE_STOPPED, NOTE_ISOLATED or NOTE_DELETED. If @job selects
  * an earlier backup, a later stop or deletion is ignored. A later isolation is ignored only in a test. */
-uint64_t fate_in_job(struct store *store, const struct site_vm *row, const struct backup_job *job);
+uint64_t peer_state_start_blockers(struct store *store, const struct site_vm *row, const struct backup_job *job);
 /* [any] Appends the commands that isolate @vm, which must be stopped. */
-void fate_isolate(const char *vm, struct buf *ret);
+void peer_state_isolate(const char *vm, struct buf *ret);
 /* [any] Returns "deleted", "isolated" or "stopped" for the NOTE_* @flags, or NULL if none of these is set. */
-const char *fate_name(uint64_t flags);
+const char *peer_state_name(uint64_t flags);
 
 /* ---- names.c ---- */
 
@@ -102,30 +102,31 @@ int names_claim(struct task *t, const char *uuid, const char *name) KEDGE_MUST_C
 
 /* ---- nics.c ---- */
 
-#define NICS_CUT "has no NIC in network %s during a test; set `test` for it in the plan's networks"
+#define NICS_REMOVED_WARNING "has no NIC in network %s during a test; set `test` for it in the plan's networks"
 
 /* [loop] Returns true if a test removes a NIC of the standby @vm, and stores that NIC's network in @ret. */
-bool nics_find_cut(struct store *store, const struct recovery_plan_spec *plan, const char *vm,
-		   char ret[NAME_BYTES_MAX]);
+bool nics_find_removed_in_test(struct store *store, const struct recovery_plan_spec *plan, const char *vm,
+			       char ret[NAME_BYTES_MAX]);
 
 /* ---- failover_preview.c: everything is [loop] ---- */
 
 /* One item of a failover preview: an object that the plan needs, or a remark on the plan or a member. */
-struct outlook {
+struct failover_preview_item {
 	struct resource_key key;
 	const char *state; /* "carried", "own" or "missing" for an object; NULL for a remark */
 	const char *text;  /* the problem or the remark, or "" */
 	bool blocks;       /* the problem would make a failover incomplete */
 };
 
-typedef void (*outlook_visit)(void *ctx, const struct outlook *o);
+typedef void (*failover_preview_visit)(void *ctx, const struct failover_preview_item *o);
 
 /* Calls @visit for each object that @plan needs, and for each remark on the plan or its members. Remarks on whether a
  * VM would be started assume the options of @job. */
-void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
-		  outlook_visit visit, void *ctx);
+void failover_preview_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
+			   failover_preview_visit visit, void *ctx);
 /* Describes in @ret the first object that would make a failover of @plan incomplete. @ret is "" if there is none. */
-void outlook_find_obstacle(const struct backups *b, const struct recovery_plan_spec *plan, char ret[REASON_BYTES_MAX]);
+void failover_preview_find_obstacle(const struct backups *b, const struct recovery_plan_spec *plan,
+				    char ret[REASON_BYTES_MAX]);
 
 /* ---- dormant.c ---- */
 

@@ -28,7 +28,7 @@ struct sites {
 
 static bool is_pass(const struct task *t)
 {
-	return t->run == site_pass_run;
+	return t->run == standby_sync_run;
 }
 
 /* Returns true if a sync pass for @member may start. It may not if the member already has one, if @limit passes are
@@ -52,7 +52,7 @@ static bool may_start(const struct backups *b, const char *member, const struct 
 static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v)
 {
 	const struct site_vm *row = &v->row;
-	bool is_writer = pass_takes_point(row, v->exists);
+	bool is_writer = standby_sync_takes_point(row, v->exists);
 	struct backup_source source = site_source(b->config.store, plan->target, row);
 	struct task *t;
 
@@ -60,7 +60,7 @@ static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan,
 	if (!may_start(b, row->vm, &source, is_writer, row->request ? 2 * PASSES_MAX : PASSES_MAX))
 		return false;
 	t = xcalloc(1, sizeof *t);
-	t->run = site_pass_run;
+	t->run = standby_sync_run;
 	t->spec.source = source;
 	t->is_writer = is_writer;
 	text_fit(t->job.kind, sizeof t->job.kind, SITE_PASS_KIND);

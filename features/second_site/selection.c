@@ -71,7 +71,7 @@ void selection_follow_own(const struct backups_config *config, const struct reco
 /* Returns true if @item, which may be NULL, is a VM that the stacks or labels of @plan match. */
 static bool is_selected(const struct recovery_plan_spec *plan, const struct rebuild_item *item)
 {
-	return item && survey_is(item, "vm") &&
+	return item && survey_is_kind(item, "vm") &&
 	       recovery_plan_selects(plan, unpack_key(unpack_key(item->definition.root, "vm"), "labels"));
 }
 
@@ -92,7 +92,7 @@ static bool is_active_there(struct store *store, const struct recovery_plan_spec
 int selection_follow_peer_cb(struct task *t, void *carry)
 {
 	struct store *store = t->backups->config.store;
-	const struct carry *c = carry;
+	const struct object_sync *c = carry;
 	const struct rebuild *r = &c->rebuild;
 	struct site_note note;
 	size_t n_active = 0;

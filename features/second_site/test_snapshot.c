@@ -25,7 +25,7 @@ bool sites_need_snapshot(struct store *store, const char *vm)
 
 /* Points the task at the member's repository in the built-in storage. Stores in @ret_name the name of the snapshot that
  * holds the other site's backup @point. */
-static void use_builtin(struct pass *p, const char *point, char ret_name[NAME_BYTES_MAX])
+static void use_builtin(struct standby_sync *p, const char *point, char ret_name[NAME_BYTES_MAX])
 {
 	struct backup_source *source = &p->task->spec.source;
 
@@ -35,7 +35,7 @@ static void use_builtin(struct pass *p, const char *point, char ret_name[NAME_BY
 	(void)snprintf(ret_name, NAME_BYTES_MAX, "test:%.40s", point);
 }
 
-int test_snapshot_take(struct pass *p)
+int test_snapshot_take(struct standby_sync *p)
 {
 	char name[NAME_BYTES_MAX];
 	int rc;
@@ -51,7 +51,7 @@ int test_snapshot_take(struct pass *p)
 }
 
 /* Restores the standby from the snapshot taken before its test. Does nothing if that snapshot is gone. */
-static int revert(struct pass *p)
+static int revert(struct standby_sync *p)
 {
 	char name[NAME_BYTES_MAX];
 	int rc;
@@ -62,7 +62,7 @@ static int revert(struct pass *p)
 	if (rc < 0 || !p->task->spec.point[0])
 		return rc;
 	point_close(&p->point);
-	rc = pass_open_point(p);
+	rc = standby_sync_open_point(p);
 	if (rc < 0)
 		return rc;
 	memcpy(p->newest.id, p->row.origin, sizeof p->newest.id);
@@ -71,7 +71,7 @@ static int revert(struct pass *p)
 	return update_standby(p);
 }
 
-int test_snapshot_fall_back(struct pass *p, int rc)
+int test_snapshot_fall_back(struct standby_sync *p, int rc)
 {
 	struct err cause = p->task->error;
 	int reverted;

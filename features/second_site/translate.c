@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* Returns the plan's mapping for the network @name. A missing name means `lan`. */
-static struct network_mapping mapping_of(const struct carry *c, const struct msgpack_object *name)
+static struct network_mapping mapping_of(const struct object_sync *c, const struct msgpack_object *name)
 {
 	char network[NAME_BYTES_MAX] = "lan";
 
@@ -17,8 +17,8 @@ static struct network_mapping mapping_of(const struct carry *c, const struct msg
 
 /* Packs the spec of a network. An existing managed network keeps its subnet. A new one gets the other site's subnet,
  * unless that is taken here; then the subnet is left out, and this site chooses one. */
-static void translate_network(const struct carry *c, const struct rebuild_item *item, const struct msgpack_object *spec,
-			      const struct msgpack_object *own, struct pack *p)
+static void translate_network(const struct object_sync *c, const struct rebuild_item *item,
+			      const struct msgpack_object *spec, const struct msgpack_object *own, struct pack *p)
 {
 	struct store *store = c->rebuild.task->backups->config.store;
 
@@ -46,7 +46,7 @@ static void add_network(const char *name, struct buf *seen, struct pack *p)
 
 /* Packs the spec of a project, with its networks mapped to this site. The project also keeps the networks that it
  * already has here, because standbys at an earlier backup may use them. */
-static void translate_project(const struct carry *c, const struct msgpack_object *spec,
+static void translate_project(const struct object_sync *c, const struct msgpack_object *spec,
 			      const struct msgpack_object *own, struct pack *p)
 {
 	const struct msgpack_object *networks = unpack_key(spec, "networks");
@@ -70,7 +70,7 @@ static void translate_project(const struct carry *c, const struct msgpack_object
 
 /* Packs the spec of a load balancer, with this site's networks and address. If the load balancer was created at this
  * site, @original is its spec here, whose address and network are kept. Otherwise @original is NULL. */
-static int translate_balancer(const struct carry *c, const char *name, const struct msgpack_object *spec,
+static int translate_balancer(const struct object_sync *c, const char *name, const struct msgpack_object *spec,
 			      const struct msgpack_object *original, struct pack *p)
 {
 	const struct network_mapping front = mapping_of(c, unpack_key(spec, "network")),
@@ -100,7 +100,7 @@ static int translate_balancer(const struct carry *c, const char *name, const str
 
 /* Packs the @template of a VM set, with this site's networks. Nodes and zones come from @own, the set's current
  * template here, and so do replica counts that exceed this site's nodes. */
-static void translate_template(const struct carry *c, const struct msgpack_object *template,
+static void translate_template(const struct object_sync *c, const struct msgpack_object *template,
 			       const struct msgpack_object *own, struct pack *p)
 {
 	struct store_node hosts[NODES_MAX];
@@ -143,7 +143,7 @@ static void translate_template(const struct carry *c, const struct msgpack_objec
 	pack_end(p);
 }
 
-int translate_spec(const struct carry *c, const struct rebuild_item *item, const struct msgpack_object *own,
+int translate_spec(const struct object_sync *c, const struct rebuild_item *item, const struct msgpack_object *own,
 		   bool is_copy, struct buf *ret)
 {
 	struct pack p = {.out = ret};
@@ -152,15 +152,15 @@ int translate_spec(const struct carry *c, const struct rebuild_item *item, const
 	int rc = 0;
 
 	pack_map(&p);
-	if (survey_is(item, "network"))
+	if (survey_is_kind(item, "network"))
 		translate_network(c, item, spec, own, &p);
-	else if (survey_is(item, PROJECT_KIND))
+	else if (survey_is_kind(item, PROJECT_KIND))
 		translate_project(c, spec, own, &p);
-	else if (survey_is(item, REBUILD_BALANCER))
+	else if (survey_is_kind(item, REBUILD_BALANCER))
 		rc = translate_balancer(c, item->key.name, spec, is_copy ? NULL : own, &p);
 	else
 		definition_copy(spec, " vault template ", &p);
-	if (survey_is(item, BACKUP_SET_KIND)) {
+	if (survey_is_kind(item, BACKUP_SET_KIND)) {
 		pack_key(&p, "template");
 		pack_map(&p);
 		translate_template(c, unpack_key(spec, "template"), unpack_key(own, "template"), &p);
@@ -171,7 +171,7 @@ int translate_spec(const struct carry *c, const struct rebuild_item *item, const
 	return rc;
 }
 
-void translate_references(const struct carry *c, const struct rebuild_item *item, struct buf *ret)
+void translate_references(const struct object_sync *c, const struct rebuild_item *item, struct buf *ret)
 {
 	struct pack p = {.out = ret};
 	struct resource_key key;

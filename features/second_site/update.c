@@ -57,7 +57,7 @@ static int destination_cb(struct task *t, void *arg)
 }
 
 /* Waits until the standby's locked disks can be written, and describes them in @ret. */
-static int find_destination(struct pass *p, struct destination *ret)
+static int find_destination(struct standby_sync *p, struct destination *ret)
 {
 	CHECK(!p->view.row.point[0]); /* S3, D4: the row claims no backup while the disks are written */
 	*ret = (struct destination){.deadline = clock_boottime() + SERVE_WAIT, .version = p->view.row.version};
@@ -82,8 +82,8 @@ static enum repository_holds known_content(const struct site_vm *before, const s
 }
 
 /* Has kedge-backup restore the backup to the locked disks. Sets @ret_is_untouched if nothing was written. */
-static int write_disks(struct pass *p, struct operation *op, const struct site_vm *before, struct destination *d,
-		       bool *ret_is_untouched)
+static int write_disks(struct standby_sync *p, struct operation *op, const struct site_vm *before,
+		       struct destination *d, bool *ret_is_untouched)
 {
 	int rc = find_destination(p, d);
 
@@ -103,7 +103,7 @@ static int write_disks(struct pass *p, struct operation *op, const struct site_v
 
 /* Updates the row for disks that are about to get the other site's data. If they hold writes of this site from which
  * the other site did not continue, records that both sites have run the VM (S5). */
-static void note_divergence(struct pass *p, struct command_site_put *put)
+static void note_divergence(struct standby_sync *p, struct command_site_put *put)
 {
 	struct site_vm *row = &p->row;
 
@@ -117,19 +117,19 @@ static void note_divergence(struct pass *p, struct command_site_put *put)
 }
 
 /* Commits p->row and unlocks the disks. The store refuses that if a primary has changed since @d was read. */
-static int unlock_disks(struct pass *p, const struct destination *d)
+static int unlock_disks(struct standby_sync *p, const struct destination *d)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_UNLOCK};
 
 	CHECK(!p->view.row.point[0]); /* S3, D4: the entry that locked the disks is still the last one */
 	memcpy(put.primaries, d->primaries, sizeof put.primaries);
 	memcpy(p->row.disks, d->content, sizeof p->row.disks);
-	return pass_commit(p, &put, NULL);
+	return standby_sync_commit(p, &put, NULL);
 }
 
 /* Restores the row @before and unlocks the disks, after an update has failed without writing (S3). The task keeps the
  * update's error. */
-static void undo(struct pass *p, const struct site_vm *before, const struct destination *d)
+static void undo(struct standby_sync *p, const struct site_vm *before, const struct destination *d)
 {
 	struct err cause = p->task->error;
 	bool has_diverged = p->row.has_diverged;
@@ -142,7 +142,7 @@ static void undo(struct pass *p, const struct site_vm *before, const struct dest
 
 /* Sets the row's position in the delta chain to that of the backup just restored (D3). After a return to a test's
  * snapshot, the position in the row is still correct. */
-static void set_delta_position(struct pass *p)
+static void set_delta_position(struct standby_sync *p)
 {
 	struct repository_delta place = {0};
 
@@ -155,7 +155,7 @@ static void set_delta_position(struct pass *p)
 }
 
 /* Applies the backup's definition and locks the disks, writes the backup's data, and unlocks the disks (S3). */
-static int restore_point_to_disks(struct pass *p, struct operation *op)
+static int restore_point_to_disks(struct standby_sync *p, struct operation *op)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_LOCK};
 	struct site_vm before = p->row;
@@ -189,7 +189,7 @@ static int restore_point_to_disks(struct pass *p, struct operation *op)
 }
 
 /* Creates the standby with blank, locked disks. Returns 1 if an existing standby was renamed to this member instead. */
-static int create_standby(struct pass *p)
+static int create_standby(struct standby_sync *p)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_LOCK, .event = "created as a standby for another site"};
 	struct site_vm *row = &p->row;
@@ -204,7 +204,7 @@ static int create_standby(struct pass *p)
 	return define_standby(p, &put, false);
 }
 
-int update_standby(struct pass *p)
+int update_standby(struct standby_sync *p)
 {
 	struct operation op = {.task = p->task, .request.operation = REPOSITORY_RESTORE};
 	int rc;
@@ -245,7 +245,7 @@ static int is_damaged_cb(struct task *t, void *arg KEDGE_UNUSED)
 }
 
 /* Returns true if the standby's position in the delta chains is later than @place, the position of a backup. */
-static bool is_beyond(const struct pass *p, const struct repository_delta *place)
+static bool is_beyond(const struct standby_sync *p, const struct repository_delta *place)
 {
 	const struct site_position *own = &p->row.deltas;
 
@@ -259,14 +259,14 @@ static bool is_beyond(const struct pass *p, const struct repository_delta *place
 
 /* Returns true if deltas have brought the intact disks beyond the backup p->newest, whose position is @place (D3). The
  * times are compared too, because chain numbers restart if the other site loses its row. */
-static bool has_passed(struct pass *p, const struct repository_delta *place)
+static bool has_passed(struct standby_sync *p, const struct repository_delta *place)
 {
 	return !p->at[0] && p->view.is_intact && !p->row.is_own && p->row.term == p->lineage.term &&
 	       p->row.point_time >= p->newest.time && is_beyond(p, place) &&
 	       task_call(p->task, is_damaged_cb, NULL) == 0;
 }
 
-int update_unless_passed(struct pass *p)
+int update_unless_passed(struct standby_sync *p)
 {
 	struct repository_delta place;
 
@@ -281,8 +281,8 @@ int update_unless_passed(struct pass *p)
 
 /* Locks the disks and writes the fetched deltas, from the one after @after up to @last. The row names these deltas
  * before the first write, so that any node can write them again after a crash (D4). */
-static int write_deltas(struct pass *p, struct operation *op, uint64_t after, const struct repository_delta *last,
-			struct destination *d)
+static int write_deltas(struct standby_sync *p, struct operation *op, uint64_t after,
+			const struct repository_delta *last, struct destination *d)
 {
 	struct site_position *position = &p->row.deltas;
 	int rc;
@@ -295,7 +295,7 @@ static int write_deltas(struct pass *p, struct operation *op, uint64_t after, co
 	p->row.point_time = last->time;
 	position->is_ahead = true;
 	p->view.is_intact = false;
-	rc = pass_commit(p, &(struct command_site_put){.locking = SITE_DISKS_LOCK}, NULL);
+	rc = standby_sync_commit(p, &(struct command_site_put){.locking = SITE_DISKS_LOCK}, NULL);
 	if (rc == 0)
 		rc = find_destination(p, d);
 	if (rc == 0 && strcmp(d->content, p->row.disks) != 0)
@@ -311,7 +311,7 @@ static int write_deltas(struct pass *p, struct operation *op, uint64_t after, co
 	return 0;
 }
 
-int update_by_deltas(struct pass *p, struct operation *op, uint64_t after, const struct repository_delta *delta)
+int update_by_deltas(struct standby_sync *p, struct operation *op, uint64_t after, const struct repository_delta *delta)
 {
 	struct site_position *position = &p->row.deltas;
 	bool writes = delta->bytes > 0 || position->applying[0];
@@ -333,7 +333,7 @@ int update_by_deltas(struct pass *p, struct operation *op, uint64_t after, const
 	p->row.point_time = delta->time;
 	if (strcmp(delta->reader, p->task->backups->config.cluster) == 0 && delta->reader_time > 0)
 		position->current = delta->reader_time <= clock_cluster() ? delta->reader_time : 0;
-	rc = writes ? unlock_disks(p, &d) : pass_commit(p, &(struct command_site_put){0}, NULL);
+	rc = writes ? unlock_disks(p, &d) : standby_sync_commit(p, &(struct command_site_put){0}, NULL);
 	p->view.is_intact = rc == 0;
 	return rc;
 }

@@ -50,9 +50,9 @@ struct builtin_view {
 };
 
 /* [loop] Fills @ret with the current state of the repository of the VM @uuid, and of the nodes. */
-void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret);
+void builtin_load_view(const struct backups *b, const char *uuid, struct builtin_view *ret);
 /* [loop] A task_function that fills the struct builtin_view @view for the task's repository. */
-int builtin_look_cb(struct task *t, void *view);
+int builtin_load_view_cb(struct task *t, void *view);
 /* Chooses the nodes that hold the task's repository, brings their copies up to date, and commits the choice. The task
  * must be the owner. Further calls in the same generation do nothing. -ENOENT: no copy was usable, and the repository
  * was dropped because the job accepts the loss. */
@@ -69,20 +69,20 @@ bool builtin_leave_full_nodes(struct task *t, uint32_t points);
 int builtin_commit(struct task *t, struct command_snapshot_copies *command) KEDGE_MUST_CHECK;
 /* Commits @action, which is SNAPSHOT_RELEASE or SNAPSHOT_DROP. Afterwards the task no longer owns the repository, even
  * if the commit has failed. */
-int builtin_give_up(struct task *t, enum snapshot_action action) KEDGE_MUST_CHECK;
+int builtin_end_ownership(struct task *t, enum snapshot_action action) KEDGE_MUST_CHECK;
 /* Packs the key `holders`, with the nodes that hold the repository @key. Does nothing for other targets than the
  * built-in one. */
 void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p);
 
 /* ---- former.c ---- */
 
-/* [loop] Records the repository's former copies in the nodes of @view. This is a part of builtin_look(). */
-void builtin_look_at_former(struct store *store, struct builtin_view *view);
+/* [loop] Records the repository's former copies in the nodes of @view. This is a part of builtin_load_view(). */
+void builtin_load_former_copies(struct store *store, struct builtin_view *view);
 /* [any] Returns the node with the newest former copy among the nodes that are up, or NULL. */
 const struct builtin_node *builtin_find_former(const struct builtin_view *view);
 /* Appends to the task's error the advice to adopt the newest former copy. Returns false if no node that is up has a
  * former copy. */
-bool builtin_offer_former(struct task *t, const struct builtin_view *view);
+bool builtin_suggest_former(struct task *t, const struct builtin_view *view);
 /* Lets the nodes that are up erase their former copies, provided that the current copies are enough, and prove to be
  * intact. The task must be the owner, and must have called builtin_place(). */
 int builtin_discard_former(struct task *t) KEDGE_MUST_CHECK;
@@ -134,7 +134,7 @@ void builtin_open(struct backups *b);
 void builtin_sweep(struct task *t);
 /* Records this node as the owner of its snapshot directory, if the directory has no copies yet (V70). Call this before
  * creating a copy. Otherwise a first copy that a crash leaves unfinished would be mistaken for another node's data. */
-int builtin_own_empty_directory(struct task *t) KEDGE_MUST_CHECK;
+int builtin_claim_empty_directory(struct task *t) KEDGE_MUST_CHECK;
 
 /* ---- shadows.c ---- */
 

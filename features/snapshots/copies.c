@@ -68,7 +68,7 @@ static void avoid_failing_disks(struct store *store, struct builtin_view *view)
 		view->nodes[i].row.leaving |= view->nodes[i].is_failing;
 }
 
-void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret)
+void builtin_load_view(const struct backups *b, const char *uuid, struct builtin_view *ret)
 {
 	const struct backups_config *config = &b->config;
 	struct repository_key key = repository_key(BUILTIN_TARGET, uuid);
@@ -94,12 +94,12 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 	}
 	avoid_failing_disks(config->store, ret);
 	load_disk_state(config, ret);
-	builtin_look_at_former(config->store, ret);
+	builtin_load_former_copies(config->store, ret);
 }
 
-int builtin_look_cb(struct task *t, void *view)
+int builtin_load_view_cb(struct task *t, void *view)
 {
-	builtin_look(t->backups, t->spec.source.key.uuid, view);
+	builtin_load_view(t->backups, t->spec.source.key.uuid, view);
 	return 0;
 }
 
@@ -108,7 +108,7 @@ void builtin_holders(const struct backups *b, const char *uuid, struct builtin_h
 	const struct builtin_node *former;
 	struct builtin_view view;
 
-	builtin_look(b, uuid, &view);
+	builtin_load_view(b, uuid, &view);
 	*ret = (struct builtin_holders){.wanted = view.wanted};
 	former = builtin_find_former(&view);
 	if (former) {
@@ -160,7 +160,7 @@ int builtin_commit(struct task *t, struct command_snapshot_copies *command)
 	return task_commit_one(t, &command_snapshot_copies_type, command);
 }
 
-int builtin_give_up(struct task *t, enum snapshot_action action)
+int builtin_end_ownership(struct task *t, enum snapshot_action action)
 {
 	int rc = builtin_commit(t, &(struct command_snapshot_copies){.action = action});
 
@@ -451,7 +451,7 @@ static int start_over(struct placement *p)
 
 	if (p->view.row.points > 0 && p->has_doubt)
 		return -EAGAIN;
-	if (p->view.row.points > 0 && p->is_last_try && builtin_offer_former(t, &p->view))
+	if (p->view.row.points > 0 && p->is_last_try && builtin_suggest_former(t, &p->view))
 		return -EAGAIN;
 	if (p->view.row.points > 0 && p->is_last_try && !gives_up_snapshots(t))
 		return err_set(&t->error, -EAGAIN,
@@ -460,7 +460,7 @@ static int start_over(struct placement *p)
 			       reason.text, t->spec.source.vm);
 	if (p->view.row.points > 0 && !p->is_last_try)
 		return -EAGAIN;
-	rc = builtin_give_up(t, SNAPSHOT_DROP);
+	rc = builtin_end_ownership(t, SNAPSHOT_DROP);
 	if (rc == 0 && gives_up_snapshots(t))
 		return -ENOENT;
 	if (rc == 0)
@@ -471,7 +471,7 @@ static int start_over(struct placement *p)
 static int place_once(struct placement *p)
 {
 	struct task *t = p->task;
-	int rc = task_call(t, builtin_look_cb, &p->view);
+	int rc = task_call(t, builtin_load_view_cb, &p->view);
 
 	if (rc < 0)
 		return rc;
@@ -523,7 +523,7 @@ void builtin_warn_of_copies(struct task *t)
 	const char *absent = "another node";
 	size_t copies = 0;
 
-	if (task_call(t, builtin_look_cb, view) < 0)
+	if (task_call(t, builtin_load_view_cb, view) < 0)
 		view->n_nodes = view->wanted = 0;
 	for (const struct builtin_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
 		copies += node->copy != 0;
@@ -568,7 +568,7 @@ static bool replace_full(struct task *t, uint32_t points)
 	struct builtin_view view;
 	node_set_t full;
 
-	if (task_call(t, builtin_look_cb, &view) < 0 || view.row.gen != t->gen || view.row.points != points ||
+	if (task_call(t, builtin_load_view_cb, &view) < 0 || view.row.gen != t->gen || view.row.points != points ||
 	    view.n_nodes <= view.wanted)
 		return false;
 	full = find_full_holders(t, &view);
@@ -576,7 +576,7 @@ static bool replace_full(struct task *t, uint32_t points)
 		return false;
 	t->gen = 0;
 	t->builtin.wants_shadows = false;
-	if (repository_claim(t) < 0 || place(t, full) < 0 || task_call(t, builtin_look_cb, &view) < 0)
+	if (repository_claim(t) < 0 || place(t, full) < 0 || task_call(t, builtin_load_view_cb, &view) < 0)
 		return false;
 	for (size_t i = 0; i < view.n_nodes; i++)
 		if (view.nodes[i].copy && (full & node_set_of(view.nodes[i].row.node)))

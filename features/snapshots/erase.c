@@ -214,7 +214,7 @@ static int classify_once_joined(struct task *t, struct sweep *s)
 	return err_set(&t->error, -EAGAIN, "this node has not received the cluster state yet");
 }
 
-int builtin_own_empty_directory(struct task *t)
+int builtin_claim_empty_directory(struct task *t)
 {
 	struct sweep s = {0};
 	int rc = 0;

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-void builtin_look_at_former(struct store *store, struct builtin_view *view)
+void builtin_load_former_copies(struct store *store, struct builtin_view *view)
 {
 	struct former_copy all[FORMER_COPIES_MAX];
 	size_t n = store_former_copies(store, view->row.key.uuid, all);
@@ -36,7 +36,7 @@ const struct builtin_node *builtin_find_former(const struct builtin_view *view)
 	return found;
 }
 
-bool builtin_offer_former(struct task *t, const struct builtin_view *view)
+bool builtin_suggest_former(struct task *t, const struct builtin_view *view)
 {
 	const struct builtin_node *node = builtin_find_former(view);
 	struct err reason = t->error;
@@ -61,7 +61,7 @@ static int verify_listed(struct task *t, const struct builtin_view *view, const 
 	operation_close(&op);
 	repository_note_damage(t, &op);
 	if (op.result.outcome == REPOSITORY_DAMAGED)
-		(void)builtin_offer_former(t, view);
+		(void)builtin_suggest_former(t, view);
 	return rc;
 }
 
@@ -90,7 +90,7 @@ static int verify_and_discard(struct task *t, const struct builtin_view *view)
 int builtin_discard_former(struct task *t)
 {
 	struct builtin_view *view = xcalloc(1, sizeof *view);
-	int rc = task_call(t, builtin_look_cb, view);
+	int rc = task_call(t, builtin_load_view_cb, view);
 
 	if (rc == 0)
 		rc = verify_and_discard(t, view);

@@ -101,7 +101,7 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 		struct err ignored; /* kedge-backup reports this failure, for the local copy alone */
 
 		if (rc == 0 && file_make_folder(location.url, 0700, &ignored) == 0) {
-			rc = builtin_own_empty_directory(t);
+			rc = builtin_claim_empty_directory(t);
 			t->backups->builtin.was_opened = true;
 		}
 	}
@@ -195,7 +195,7 @@ static int open_link(struct task *t, const struct builtin_node *node, struct lin
 static int listed_copies(struct task *t, struct copy_set *ret)
 {
 	struct builtin_view *view = xcalloc(1, sizeof *view);
-	int rc = task_call(t, builtin_look_cb, view);
+	int rc = task_call(t, builtin_load_view_cb, view);
 
 	for (size_t i = 0; i < view->n_nodes; i++)
 		if (view->nodes[i].copy)
@@ -211,11 +211,11 @@ static void suggest_former(struct task *t)
 {
 	struct builtin_view *view = xcalloc(1, sizeof *view);
 	struct err reason = t->error;
-	int rc = task_call(t, builtin_look_cb, view);
+	int rc = task_call(t, builtin_load_view_cb, view);
 
 	t->error = reason;
 	if (rc == 0)
-		(void)builtin_offer_former(t, view);
+		(void)builtin_suggest_former(t, view);
 	free(view);
 }
 

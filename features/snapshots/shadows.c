@@ -44,7 +44,7 @@ static int places_cb(struct task *t, void *arg)
 	struct places *ret = arg;
 	struct builtin_view view;
 
-	builtin_look(t->backups, t->spec.source.key.uuid, &view);
+	builtin_load_view(t->backups, t->spec.source.key.uuid, &view);
 	for (const struct builtin_node *holder = view.nodes; holder < view.nodes + view.n_nodes; holder++) {
 		size_t used = strlen(ret->text);
 

@@ -112,7 +112,7 @@ static int tidy(struct task *t)
 	if (rc == 0 && t->builtin.shortage.code)
 		rc = err_set(&t->error, -EAGAIN, "%s", t->builtin.shortage.text);
 	if (rc >= 0)
-		return builtin_give_up(t, rc == 1 ? SNAPSHOT_DROP : SNAPSHOT_RELEASE);
+		return builtin_end_ownership(t, rc == 1 ? SNAPSHOT_DROP : SNAPSHOT_RELEASE);
 	if (t->gen && !t->control.cancel)
 		repository_note(t, BACKUP_FAILED, t->error.text);
 	return rc;
@@ -213,7 +213,7 @@ static int may_tidy_cb(struct task *t, void *arg KEDGE_UNUSED)
 	struct builtin_view view;
 	struct holder_summary summary;
 
-	builtin_look(t->backups, t->spec.source.key.uuid, &view);
+	builtin_load_view(t->backups, t->spec.source.key.uuid, &view);
 	summary = summarize_holders(t->backups, &view);
 	return view.row.gen == t->gen && needs_tidying(&view, &summary) ? 0 : -EBUSY;
 }
@@ -243,7 +243,7 @@ static int finish_job(struct task *t, int rc, bool was_tidy)
 	if (rc == 0 && strcmp(t->job.kind, BUILTIN_JOB_CLONE) == 0)
 		return 0;
 	if (rc == 0 && was_tidy && !forgets) {
-		if (builtin_give_up(t, SNAPSHOT_RELEASE) < 0)
+		if (builtin_end_ownership(t, SNAPSHOT_RELEASE) < 0)
 			log_debug("vm %s: snapshots not released, ignoring: %s", t->spec.source.vm, t->error.text);
 	} else if ((rc == 0 || rc == -EINVAL) && task_call(t, may_tidy_cb, NULL) == 0) {
 		(void)tidy(t);
@@ -269,7 +269,7 @@ static int destroy(struct task *t)
 
 	if (rc == 0)
 		rc = task_call(t, may_destroy_cb, NULL);
-	return rc < 0 ? rc : builtin_give_up(t, SNAPSHOT_DROP);
+	return rc < 0 ? rc : builtin_end_ownership(t, SNAPSHOT_DROP);
 }
 
 /* Calls @run, the body of a job. For a snapshot job, chooses the holders first. Otherwise the job would begin by
@@ -314,7 +314,7 @@ static int check_holders_cb(struct task *t, void *arg KEDGE_UNUSED)
 	struct builtin_view view;
 	struct holder_summary summary;
 
-	builtin_look(t->backups, t->spec.source.key.uuid, &view);
+	builtin_load_view(t->backups, t->spec.source.key.uuid, &view);
 	summary = summarize_holders(t->backups, &view);
 	if (summary.may_reboot && (summary.has_spare || !view.spares_absent))
 		return err_set(&t->error, -EAGAIN,
@@ -390,7 +390,7 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 
 	if (is_backing_off(row, BACKOFF_MAX))
 		return false;
-	builtin_look(b, row->key.uuid, &view);
+	builtin_load_view(b, row->key.uuid, &view);
 	summary = summarize_holders(b, &view);
 	if ((summary.has_down || builtin_find_former(&view)) && row->damage[0] &&
 	    is_backing_off(row, DAMAGE_BACKOFF_MAX))

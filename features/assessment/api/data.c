@@ -194,7 +194,7 @@ static void check_backups(const struct site_facts *site, struct finding *f)
 	for (const struct store_vm *vm = vms; vm < vms + n_vms; vm++) {
 		struct skipped_disks skipped;
 
-		skipped_find_gap(site->api->store, site->api->node, vm, &skipped);
+		skipped_find_unprotected(site->api->store, site->api->node, vm, &skipped);
 		if (skipped.set && needs_backups(site->api, vm))
 			finding_leave_open(f, "each VM has a recent backup, but those of %s leave out %s",
 					   vm->spec.name, skipped_describe(&skipped).text);

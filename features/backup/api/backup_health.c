@@ -85,7 +85,8 @@ bool backup_find_problem(struct api *api, const struct store_repository *row, co
 {
 	struct backup_rules rules = backup_plan_rules(backups_plan(backup_state(api)->backups), duty);
 	usec_t wall = clock_cluster();
-	const char *drill = backup_drill_is_open(row, wall) ? drill_failure(api, row, rules.drill.interval > 0) : NULL;
+	const char *drill =
+		backup_drill_is_unconfirmed(row, wall) ? drill_failure(api, row, rules.drill.interval > 0) : NULL;
 	const char *what, *why = "";
 
 	if (row->points == 0 || row->damage[0])
@@ -167,7 +168,7 @@ static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
 		reported = duty->vm;
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_AT_RISK], duty->vm, "%s%s on target %s: %s",
 				  subject_noun(duty->vm), duty->vm, duty->key.target, problem.text);
-		backup_own_alert(l, l->n - 1, &duty->key);
+		backup_set_alert_owner(l, l->n - 1, &duty->key);
 	}
 }
 

@@ -240,7 +240,7 @@ static int resolve_foreign_name(struct api *api, const struct msgpack_object *pa
 	    store_level(api->store) < FEATURE_RENAME)
 		return 0;
 	if (unpack_key(params, "vm") &&
-	    !(unpack_str(unpack_key(params, "vm"), name, sizeof name) && subject_name_suits(name, source->key.uuid)))
+	    !(unpack_str(unpack_key(params, "vm"), name, sizeof name) && subject_name_is_valid(name, source->key.uuid)))
 		return err_set(e, PROTO_E_INVALID, "invalid vm: expected the name that backup.points returns");
 	for (size_t i = 0; i < n && authorize(api->caller, VERB_WRITE, "vm", NULL); i++)
 		if (strcmp(vms[i].spec.uuid, source->key.uuid) == 0)

@@ -130,7 +130,7 @@ int backup_add_replacements(struct api *api, const struct msgpack_object *params
 	return rc;
 }
 
-int backup_foresee_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e)
+int backup_preview_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e)
 {
 	struct placing *placing = begin_placing(api);
 	size_t n;

@@ -127,7 +127,7 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 	if (check_stopped(node_find_vm(api->node, job.source.vm), NULL) < 0)
 		effect_add(c->effects, EFFECT_BLOCKED, "vm", job.source.vm, "must be stopped first");
 	if (job.instant)
-		rc = backup_foresee_replacements(api, node_find_vm(api->node, job.source.vm), c, e);
+		rc = backup_preview_replacements(api, node_find_vm(api->node, job.source.vm), c, e);
 	else
 		effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
 			   "has its disks overwritten; their content %s",

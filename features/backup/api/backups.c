@@ -306,7 +306,7 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 				  "%s%s has no backup on %s %s%s%s%s", subject_noun(duty->vm), duty->vm,
 				  duty->key.target, row->newest ? "since " : "yet", row->newest ? newest : "",
 				  row->failures ? ": " : "", row->failures ? row->error : "");
-		backup_own_alert(l, l->n > first + 1 ? l->n - 2 : first, &duty->key);
+		backup_set_alert_owner(l, l->n > first + 1 ? l->n - 2 : first, &duty->key);
 	}
 }
 
@@ -323,7 +323,7 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_PRUNE_FAILING], row->vm,
 				  "%s%s: its backups on %s cannot be pruned: %s", subject_noun(row->vm), row->vm,
 				  row->key.target, row->prune_error);
-		backup_own_alert(l, first, &row->key);
+		backup_set_alert_owner(l, first, &row->key);
 	}
 }
 
@@ -340,7 +340,7 @@ static void find_unusual(struct trouble_list *l)
 				    subject_exists(l->api->store, l->api->node, &row) ? "" : "deleted ",
 				    subject_noun(row.vm), row.vm, w.key.target, w.finding)
 				->at_once = true;
-			backup_own_alert(l, first, &w.key);
+			backup_set_alert_owner(l, first, &w.key);
 		}
 }
 
@@ -384,6 +384,6 @@ void backups_find_alerts(struct trouble_list *l)
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_DAMAGED], row->vm,
 				  "%s%s has damaged backups on %s: %s", subject_noun(row->vm), row->vm, row->key.target,
 				  row->damage);
-		backup_own_alert(l, first, &row->key);
+		backup_set_alert_owner(l, first, &row->key);
 	}
 }

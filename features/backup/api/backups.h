@@ -56,9 +56,9 @@ int method_backup_clone(struct api *api, const struct msgpack_object *params, st
  * leader handles it. The leader decides alone if the request is repeated, or invalid by this node's state. */
 void method_backup_check_rollback(struct api *api, struct request *r);
 /* Handles the dry run of backup.prune: answers with the restore points that the prune would delete. */
-void method_backup_foresee_prune(struct api *api, struct request *r);
+void method_backup_prune_dry_run(struct api *api, struct request *r);
 /* Handles the dry run of backup.forget: answers with the restore point that would be deleted. */
-void method_backup_foresee_forget(struct api *api, struct request *r);
+void method_backup_forget_dry_run(struct api *api, struct request *r);
 /* Fills in the spec of a verification or a prune, for the repository that `name` and `target` select. */
 int backup_plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret,
 			    struct err *e);
@@ -168,7 +168,7 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 /* Handles backup.define for an instant rollback: creates a new volume for each disk that `replace` lists (R11). */
 int backup_add_replacements(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* Plans the new volumes for the dry run of an instant rollback of @vm, and reports each replaced disk as an effect. */
-int backup_foresee_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e);
+int backup_preview_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e);
 
 /* ---- backup_holds.c, and the helpers of backup_destroy.c that select repositories ---- */
 

@@ -29,15 +29,15 @@ static void answer_dry_run(struct api *api, struct request *r, method_change cre
 	if (rc < 0)
 		ctl_answer(r, rc, e.text, NULL);
 	else
-		backups_foresee(backup_state(api)->backups, r, &job);
+		backups_dry_run_deletion(backup_state(api)->backups, r, &job);
 }
 
-void method_backup_foresee_prune(struct api *api, struct request *r)
+void method_backup_prune_dry_run(struct api *api, struct request *r)
 {
 	answer_dry_run(api, r, method_backup_prune, backup_plan_maintenance);
 }
 
-void method_backup_foresee_forget(struct api *api, struct request *r)
+void method_backup_forget_dry_run(struct api *api, struct request *r)
 {
 	answer_dry_run(api, r, method_backup_forget, backup_plan_forget);
 }

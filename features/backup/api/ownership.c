@@ -32,7 +32,7 @@ static void set_alert_object(struct api *api, const struct repository_key *key, 
 	t->uid = row.uid;
 }
 
-void backup_own_alert(struct trouble_list *l, size_t first, const struct repository_key *key)
+void backup_set_alert_owner(struct trouble_list *l, size_t first, const struct repository_key *key)
 {
 	struct trouble *last = &l->v[l->n - 1];
 	char project[NAME_BYTES_MAX];

@@ -12,6 +12,6 @@ void backup_project_of(struct api *api, const struct repository_key *key, const 
 
 /* Assigns the last alert in @l to the VM or volume of the repository @key. Removes that alert instead if the same VM or
  * volume already has an alert with the same code, at the index @first or later. */
-void backup_own_alert(struct trouble_list *l, size_t first, const struct repository_key *key);
+void backup_set_alert_owner(struct trouble_list *l, size_t first, const struct repository_key *key);
 
 #endif

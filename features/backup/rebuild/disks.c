@@ -110,7 +110,7 @@ static bool map_disks(struct rebuild_item *item, const struct msgpack_object *sa
 	for (size_t i = 0; i < unpack_count(disks_of(now)) && i < VM_DISKS_MAX; i++) {
 		item->disks[i] = DISK_BLANK;
 		for (size_t k = 0; k < unpack_count(disks_of(saved)) && k < VM_DISKS_MAX; k++)
-			if (merge_is_same(identity_of(now, i, by_id), identity_of(saved, k, by_id)))
+			if (merge_strings_equal(identity_of(now, i, by_id), identity_of(saved, k, by_id)))
 				item->disks[i] = (char)(DISK_FIRST + k);
 		has_any |= item->disks[i] != DISK_BLANK;
 	}
@@ -204,7 +204,7 @@ static int survey_vm(struct search *s, struct rebuild_item *item)
 	struct opened_point point;
 	int rc;
 
-	if (!is_restored && survey_look_at(s->r, item, s->r->request.source.key.target) < 0)
+	if (!is_restored && survey_select_point(s->r, item, s->r->request.source.key.target) < 0)
 		return task_sleep(t, 0);
 	t->spec = (struct backup_job){.source = item->point.source};
 	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
@@ -311,7 +311,7 @@ static void add_missing_disks(const struct search *s, size_t vm)
  * restored but may have backups. */
 static bool has_point(const struct rebuild_item *item)
 {
-	return survey_is(item, "vm") &&
+	return survey_is_kind(item, "vm") &&
 	       (item->point.id[0] || (item->action != REBUILD_RESTORE && item->definition.root &&
 				      unpack_count(unpack_key(item->object, "targets")) > 0));
 }

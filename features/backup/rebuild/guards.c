@@ -121,7 +121,7 @@ static usec_t time_of(const struct opened_point *point)
 	return point->show.n_points > 0 ? point->show.points[0].time : 0;
 }
 
-/* The state of guards_adopt() while it packs the amended definition. */
+/* The state of guards_apply() while it packs the amended definition. */
 struct adoption {
 	const struct opened_point *configuration;
 	bool is_point_newer; /* the point is newer than the configuration, so its `protect: true` stays */
@@ -183,7 +183,7 @@ static void pack_definition(struct adoption *a, const struct msgpack_object *def
 	pack_end(&a->p);
 }
 
-int guards_adopt(struct task *t, const struct opened_point *configuration, struct opened_point *point)
+int guards_apply(struct task *t, const struct opened_point *configuration, struct opened_point *point)
 {
 	struct buf encoded = {0};
 	struct adoption a = {configuration, time_of(point) > time_of(configuration), {.out = &encoded}};
@@ -207,7 +207,7 @@ static int open_configuration(struct task *t, const char *id, struct opened_poin
 	return rc;
 }
 
-int guards_adopt_for_job(struct task *t, struct opened_point *point)
+int guards_apply_for_job(struct task *t, struct opened_point *point)
 {
 	const struct backup_job job = t->spec;
 	struct opened_point configuration = {0};
@@ -223,7 +223,7 @@ int guards_adopt_for_job(struct task *t, struct opened_point *point)
 		rc = open_configuration(t, job.configuration, &configuration);
 	}
 	if (rc == 0)
-		rc = guards_adopt(t, &configuration, point);
+		rc = guards_apply(t, &configuration, point);
 	point_close(&configuration);
 	return rc;
 }

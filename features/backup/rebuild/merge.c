@@ -16,7 +16,7 @@ struct merge {
 	struct pack p;
 };
 
-bool merge_is_same(const struct msgpack_object *a, const struct msgpack_object *b)
+bool merge_strings_equal(const struct msgpack_object *a, const struct msgpack_object *b)
 {
 	char first[REASON_BYTES_MAX] = "", second[REASON_BYTES_MAX] = "";
 
@@ -27,7 +27,7 @@ bool merge_is_same(const struct msgpack_object *a, const struct msgpack_object *
 
 static bool differ_in(const struct msgpack_object *a, const struct msgpack_object *b, const char *key)
 {
-	return !merge_is_same(unpack_key(a, key), unpack_key(b, key));
+	return !merge_strings_equal(unpack_key(a, key), unpack_key(b, key));
 }
 
 bool merge_has_other_image(const struct msgpack_object *now, const struct msgpack_object *then)

@@ -155,14 +155,14 @@ static int define_without_data(const struct rebuild *r, const struct rebuild_ite
 
 	memcpy(t->spec.source.vm, item->key.name, sizeof t->spec.source.vm);
 	if (rc == 0 && r->restores_guards)
-		rc = guards_adopt(t, item->guards->point, &point);
+		rc = guards_apply(t, item->guards->point, &point);
 	if (rc == 0)
 		rc = task_call(t, read_cluster_cb, &changes);
 	if (rc == 0)
 		rc = conflicts_find(t, &point, &changes);
 	if (rc == 0)
-		rc = survey_is(item, "volume") ? create_blank(t, item, &point, &changes)
-					       : restore_define(t, &point, &changes, &(struct buf){0});
+		rc = survey_is_kind(item, "volume") ? create_blank(t, item, &point, &changes)
+						    : restore_define(t, &point, &changes, &(struct buf){0});
 	point_close(&point);
 	return rc;
 }
@@ -239,7 +239,7 @@ static int start_restore(struct rebuild *r, struct rebuild_item *item)
 	struct backup_job job = r->task->spec;
 
 	CHECK(!item->job[0]); /* objects_restore() visits an item once, so it gets one job */
-	if (survey_is(item, "vm"))
+	if (survey_is_kind(item, "vm"))
 		job.instant = r->request.instant;
 	return backup_job_start(r->task, BACKUP_JOB_RESTORE, &job, item->job);
 }
@@ -264,7 +264,7 @@ int objects_restore_one(struct rebuild *r, struct rebuild_item *item)
 		return t->error.code;
 	if (item->stage == STAGE_DATA)
 		return item->point.id[0] ? start_restore(r, item) : define_without_data(r, item);
-	if (r->request.stack[0] && (survey_is(item, "network") || survey_is(item, REBUILD_BALANCER)))
+	if (r->request.stack[0] && (survey_is_kind(item, "network") || survey_is_kind(item, REBUILD_BALANCER)))
 		return stack_apply(t, item);
 	if (unpack_key(item->object, "digest"))
 		rc = add_file(t, item, &commands);

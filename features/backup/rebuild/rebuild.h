@@ -83,7 +83,7 @@ void survey_close(struct rebuild *r);
 int survey_points(struct rebuild *r) KEDGE_MUST_CHECK;
 /* Chooses the restore point of @item on @target, and stores it in item->point. Returns PROTO_E_NOT_FOUND if there is
  * none. */
-int survey_look_at(const struct rebuild *r, struct rebuild_item *item, const char *target) KEDGE_MUST_CHECK;
+int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target) KEDGE_MUST_CHECK;
 
 /* [loop] Returns whether this cluster has the object or the boot file @key. */
 bool survey_exists(struct store *store, const struct resource_key *key);
@@ -102,14 +102,14 @@ struct message_bin survey_part(const struct rebuild_item *item, const char *key)
 /* [any] Parses the map of survey_part() into @u, and returns its root, or NULL. The caller zeroes and frees @u. */
 const struct msgpack_object *survey_open_part(const struct rebuild_item *item, const char *key, struct unpack *u);
 /* [any] Returns whether @item is an object of this @kind. */
-bool survey_is(const struct rebuild_item *item, const char *kind);
+bool survey_is_kind(const struct rebuild_item *item, const char *kind);
 /* [any] Copies the key of the @i-th object that @item refers to into @ret. Returns false after the last one. */
 bool survey_reference(const struct rebuild_item *item, size_t i, struct resource_key *ret);
 /* [any] Returns whether @spec has match-labels, and the VM document @vm has all those labels. */
 bool survey_selects(const struct msgpack_object *spec, const struct msgpack_object *vm);
 /* [any] Returns whether @item is a VM set with a member, or a load balancer with a backend VM, for which the callback
  * @counts returns true. */
-bool survey_serves(const struct rebuild *r, const struct rebuild_item *item,
+bool survey_has_vm(const struct rebuild *r, const struct rebuild_item *item,
 		   bool (*counts)(const struct rebuild *r, const struct rebuild_item *vm));
 
 /* ---- disks.c, merge.c: combine definitions from the configuration with data from restore points ---- */
@@ -121,7 +121,7 @@ int disks_survey(struct rebuild *r) KEDGE_MUST_CHECK;
 int merge_definition(struct task *t, const struct opened_point *configuration,
 		     struct opened_point *point) KEDGE_MUST_CHECK;
 /* [any] Returns whether the strings @a and @b are equal. A missing value counts as "". */
-bool merge_is_same(const struct msgpack_object *a, const struct msgpack_object *b);
+bool merge_strings_equal(const struct msgpack_object *a, const struct msgpack_object *b);
 /* [any] Returns whether two documents of a container differ in their image. @now is from the configuration, and @then
  * from the restore point. The point's image must then be used, because no other one was backed up. */
 bool merge_has_other_image(const struct msgpack_object *now, const struct msgpack_object *then);
@@ -137,10 +137,10 @@ int merge_replace(struct task *t, struct buf *encoded, struct opened_point *poin
  * in @chosen. Returns PROTO_E_NOT_FOUND if no backup has the stack. */
 int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen) KEDGE_MUST_CHECK;
 /* [any] Drops the items that the stack does not need. Call it after survey_read(). -EINVAL: no item is left. */
-int stack_narrow(struct rebuild *r) KEDGE_MUST_CHECK;
+int stack_filter_items(struct rebuild *r) KEDGE_MUST_CHECK;
 /* [loop] Applies the special rules of a stack's restore to @item, which this cluster lacks. Returns true if they have
  * decided the item's action. */
-bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_item *item);
+bool stack_decide_action(const struct rebuild *r, struct store *store, struct rebuild_item *item);
 /* Creates the stack's network or load balancer @item. Unlike in the rebuild of a site, the object is validated, because
  * the cluster is in use. */
 int stack_apply(struct task *t, const struct rebuild_item *item) KEDGE_MUST_CHECK;
@@ -160,10 +160,10 @@ int guards_open(struct rebuild *r) KEDGE_MUST_CHECK;
 const struct rebuild_guards *guards_choose(const struct rebuild *r, const struct rebuild_item *item);
 /* Adds the protection and the isolation from @configuration to the definition in @point, which is a restore point of
  * the task's VM or volume. */
-int guards_adopt(struct task *t, const struct opened_point *configuration, struct opened_point *point) KEDGE_MUST_CHECK;
+int guards_apply(struct task *t, const struct opened_point *configuration, struct opened_point *point) KEDGE_MUST_CHECK;
 /* Amends the definition in @point for a restore job that a rebuild has started: calls merge_definition() and then
- * guards_adopt() with the configurations that the job names. Does nothing if the job names none. */
-int guards_adopt_for_job(struct task *t, struct opened_point *point) KEDGE_MUST_CHECK;
+ * guards_apply() with the configurations that the job names. Does nothing if the job names none. */
+int guards_apply_for_job(struct task *t, struct opened_point *point) KEDGE_MUST_CHECK;
 
 /* ---- objects.c: restores single objects ---- */
 

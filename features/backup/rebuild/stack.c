@@ -18,13 +18,13 @@
 static bool is_in_stack(const struct rebuild *r, const struct rebuild_item *item)
 {
 	struct unpack u = {0};
-	const struct msgpack_object *spec =
-		survey_is(item, "vm") ? unpack_key(item->definition.root, "vm") : survey_open_part(item, "spec", &u);
+	const struct msgpack_object *spec = survey_is_kind(item, "vm") ? unpack_key(item->definition.root, "vm")
+								       : survey_open_part(item, "spec", &u);
 	bool has_label = definition_has_text(unpack_key(spec, "labels"), STACK_LABEL, r->request.stack);
 
 	unpack_free(&u);
-	return has_label && (survey_is(item, "vm") || survey_is(item, "network") || survey_is(item, "secret") ||
-			     survey_is(item, REBUILD_BALANCER));
+	return has_label && (survey_is_kind(item, "vm") || survey_is_kind(item, "network") ||
+			     survey_is_kind(item, "secret") || survey_is_kind(item, REBUILD_BALANCER));
 }
 
 /* ---- choosing the configuration ---- */
@@ -41,7 +41,7 @@ static int count_objects(const struct rebuild *r, const struct chosen_point *poi
 	rc = survey_read(&trial);
 	for (size_t i = 0; rc == 0 && i < trial.n_items; i++)
 		if (is_in_stack(r, &trial.items[i])) {
-			has_vm |= survey_is(&trial.items[i], "vm");
+			has_vm |= survey_is_kind(&trial.items[i], "vm");
 			n++;
 		}
 	survey_close(&trial);
@@ -117,7 +117,7 @@ static void mark_needed_by_name(struct rebuild *r, const char *kind, const struc
 		mark_needed(r, survey_find(r, resource_key(kind, text)));
 }
 
-int stack_narrow(struct rebuild *r)
+int stack_filter_items(struct rebuild *r)
 {
 	size_t n = 0;
 
@@ -149,19 +149,19 @@ static bool has_kept_volume(struct store *store, const struct rebuild_item *item
 	return false;
 }
 
-bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
+bool stack_decide_action(const struct rebuild *r, struct store *store, struct rebuild_item *item)
 {
 	bool is_own = strcmp(r->request.source.cluster, r->task->backups->config.cluster) == 0;
 
 	if (!r->request.stack[0])
 		return false;
-	if (survey_is(item, "network")) {
+	if (survey_is_kind(item, "network")) {
 		item->has_clash = survey_has_clash(store, item, false);
 		survey_decide(item, REBUILD_RESTORE,
 			      item->has_clash ? "gets another subnet, because its own is taken" : "");
 		return true;
 	}
-	if (survey_is(item, "vm") && has_kept_volume(store, item)) {
+	if (survey_is_kind(item, "vm") && has_kept_volume(store, item)) {
 		survey_decide(
 			item, REBUILD_BLOCKED,
 			"its volumes still exist, and may have newer data; import the stack again, or delete them");

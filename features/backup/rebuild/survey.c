@@ -62,7 +62,7 @@ const struct msgpack_object *survey_open_part(const struct rebuild_item *item, c
 	return part.n > 0 && unpack_open(u, part.p, part.n) == 0 ? u->root : NULL;
 }
 
-bool survey_is(const struct rebuild_item *item, const char *kind)
+bool survey_is_kind(const struct rebuild_item *item, const char *kind)
 {
 	return strcmp(item->key.kind, kind) == 0;
 }
@@ -87,14 +87,14 @@ bool survey_selects(const struct msgpack_object *spec, const struct msgpack_obje
 	return unpack_count(selector) > 0;
 }
 
-bool survey_serves(const struct rebuild *r, const struct rebuild_item *item,
+bool survey_has_vm(const struct rebuild *r, const struct rebuild_item *item,
 		   bool (*counts)(const struct rebuild *r, const struct rebuild_item *vm))
 {
 	char project[NAME_BYTES_MAX] = "";
-	bool is_set = survey_is(item, BACKUP_SET_KIND), serves = false;
+	bool is_set = survey_is_kind(item, BACKUP_SET_KIND), serves = false;
 	struct unpack u = {0};
 
-	if (!is_set && !(survey_is(item, REBUILD_BALANCER) && survey_open_part(item, "spec", &u)))
+	if (!is_set && !(survey_is_kind(item, REBUILD_BALANCER) && survey_open_part(item, "spec", &u)))
 		return false;
 	(void)unpack_str(unpack_key(item->object, "project"), project, sizeof project);
 	for (const struct rebuild_item *vm = r->items; !serves && vm < r->items + r->n_items; vm++)
@@ -215,7 +215,7 @@ static void decide_action(const struct rebuild *r, struct store *store, struct r
 			"another one has its name, and may have newer data; rename that VM, or use an empty cluster");
 	else if (survey_exists(store, &item->key))
 		survey_decide(item, REBUILD_KEEP, "");
-	else if (stack_judge(r, store, item))
+	else if (stack_decide_action(r, store, item))
 		return;
 	else if (gives_access(ops) && !r->request.with_access)
 		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
@@ -248,8 +248,8 @@ static bool is_not_withheld(const struct rebuild *r, const struct rebuild_item *
 static bool is_at_second_site(const struct rebuild *r, const struct rebuild_item *item)
 {
 	return unpack_key(item->object, "standby") ||
-	       (survey_serves(r, item, is_withheld) &&
-		(survey_is(item, BACKUP_SET_KIND) || !survey_serves(r, item, is_not_withheld)));
+	       (survey_has_vm(r, item, is_withheld) &&
+		(survey_is_kind(item, BACKUP_SET_KIND) || !survey_has_vm(r, item, is_not_withheld)));
 }
 
 /* [loop] Decides the action of every item. Fails if the configuration has a higher feature level than this cluster. */
@@ -306,7 +306,7 @@ int survey_open(struct rebuild *r)
 	int rc = survey_read(r);
 
 	if (rc == 0 && r->request.stack[0])
-		rc = stack_narrow(r);
+		rc = stack_filter_items(r);
 	if (rc == 0)
 		rc = guards_open(r);
 	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
@@ -365,7 +365,7 @@ static int select_in_directory(const struct rebuild *r, struct rebuild_item *ite
 	return points_select(t, &source, &item->point);
 }
 
-int survey_look_at(const struct rebuild *r, struct rebuild_item *item, const char *target)
+int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target)
 {
 	const struct msgpack_object *directories = unpack_key(item->object, "directories"), *key, *directory;
 	int rc = select_in_directory(r, item, target, unpack_key(directories, target));
@@ -384,12 +384,12 @@ int survey_look_at(const struct rebuild *r, struct rebuild_item *item, const cha
 static void choose_point(const struct rebuild *r, struct rebuild_item *item)
 {
 	const struct msgpack_object *targets = unpack_key(item->object, "targets");
-	int rc = survey_look_at(r, item, r->request.source.key.target);
+	int rc = survey_select_point(r, item, r->request.source.key.target);
 	char target[NAME_BYTES_MAX];
 
 	for (size_t i = 0; rc == PROTO_E_NOT_FOUND && unpack_str(unpack_at(targets, i), target, sizeof target); i++) {
 		if (is_defined(r, target))
-			rc = survey_look_at(r, item, target);
+			rc = survey_select_point(r, item, target);
 		else if (!r->task->job.id[0])
 			rc = err_set(&r->task->error, -EINPROGRESS, "not checked: its target '%s' is not defined yet",
 				     target);

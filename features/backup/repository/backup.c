@@ -466,8 +466,9 @@ static int open_disks(struct backup *b, struct point *p, struct err *e)
 		rc = p->info.has_shadows && !b->inputs.disks[i].is_blank ? adopt_shadow(b, i, e) : open_device(b, i, e);
 		p->info.bytes += disk->bytes;
 	}
-	return rc == 0 && p->info.has_shadows && b->r->request.wants_digests ? shadows_identify(b->r, &b->manifest, e)
-									     : rc;
+	return rc == 0 && p->info.has_shadows && b->r->request.wants_digests
+		       ? shadows_compute_digests(b->r, &b->manifest, e)
+		       : rc;
 }
 
 /* Uploads the packs and index files of the point @p. The index is written even after a failure, so that the next backup

@@ -76,7 +76,7 @@ static void forget(struct collection *c, const bool *keeps)
 		} else {
 			buf_append(&c->deletions.snapshots, &points[i].id, sizeof points[i].id);
 			c->forgotten++;
-			if (c->r->request.operation == REPOSITORY_FORESEE && points[i].info.number)
+			if (c->r->request.operation == REPOSITORY_COLLECT_DRY_RUN && points[i].info.number)
 				buf_append(&c->foreseen, &points[i].info, sizeof points[i].info);
 		}
 	c->r->points.len = kept * sizeof *points;
@@ -171,7 +171,7 @@ static int verify_kept_duplicates(struct repository *r, struct err *e)
 
 		rc = repository_get(r, "data", &name, &content, e);
 		if (rc == -EBADMSG)
-			(void)suspect_pack(r, cache_number(s, 0), e);
+			(void)record_damaged_pack(r, cache_number(s, 0), e);
 	}
 	buf_free(&content);
 	return rc;
@@ -315,7 +315,7 @@ int collect_run(struct repository *r, struct err *e)
 	return rc;
 }
 
-int foresee_run(struct repository *r, struct err *e)
+int collect_dry_run(struct repository *r, struct err *e)
 {
 	struct collection c = {.r = r};
 	int rc = repository_load(r, false, e);

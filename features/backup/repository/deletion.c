@@ -33,7 +33,7 @@ static int copy_blobs(struct repository *r, struct writer *w, int64_t pack, cons
 	int rc = repository_get(r, "data", &name, &content, e);
 
 	if (rc == -ENOENT)
-		rc = vanished_pack(&name, e);
+		rc = err_deleted_pack(&name, e);
 	if (rc == -EBADMSG)
 		rc = 0;
 	cache_pack_blobs(r->cache, pack, &blobs);
@@ -45,7 +45,7 @@ static int copy_blobs(struct repository *r, struct writer *w, int64_t pack, cons
 		if (blob_open_in(&r->key, &r->codec, b, &content, &plain) == 0)
 			rc = writer_add_sealed(w, *b, content.data + b->offset, e);
 		else if (marks)
-			rc = suspect_pack(r, pack, e);
+			rc = record_damaged_pack(r, pack, e);
 	}
 	buf_free(&content);
 	buf_free(&blobs);

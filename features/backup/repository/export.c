@@ -76,7 +76,8 @@ static int load_chunk(struct export *x, struct exported *d, uint64_t chunk, cons
 		rc = read_blob(x->r, false, &id, &recent->content, e);
 	}
 	*ret = recent->content.data;
-	return rc < 0 || recent->content.len == disk_chunk_length(d->cursor.disk, chunk) ? rc : missing_blob(&id, e);
+	return rc < 0 || recent->content.len == disk_chunk_length(d->cursor.disk, chunk) ? rc
+											 : err_missing_blob(&id, e);
 }
 
 static int read_range(struct export *x, struct exported *d, const struct volume_request *q, struct err *e)
@@ -180,7 +181,8 @@ static int serve(struct export *x, struct err *e)
 
 	limits.shared_bytes = limits.connection_bytes;
 	limits.connections = 16;
-	limits.handshake = limits.stall = REPOSITORY_SILENCE; /* generous, as the event loop blocks on the target */
+	limits.handshake = limits.stall =
+		REPOSITORY_HANG_TIMEOUT; /* generous, as the event loop blocks on the target */
 	if (!loop || x->inputs.start_fd < 0 || uv_poll_init(loop, &x->listener, x->inputs.start_fd) < 0)
 		return err_set(e, -EINVAL, "an export needs a listening socket");
 	if (nbd_server_new(loop, cache_path(x->r->cache, "nbd").text, &callbacks, &limits, &x->server, e) < 0)

@@ -252,8 +252,8 @@ static int plan_wanted(struct planner *p, struct demand *demand, struct err *e)
 	return rc;
 }
 
-/* Polls all disks once, and copies the blocks that clients wait for. If lookup_retreat() has invalidated the scheduled
- * rows meanwhile, nothing is copied; the next poll returns the same blocks. */
+/* Polls all disks once, and copies the blocks that clients wait for. If lookup_fall_back() has invalidated the
+ * scheduled rows meanwhile, nothing is copied; the next poll returns the same blocks. */
 static int serve_wanted(struct restore *s, struct planner *planners, struct demand *ret, struct err *e)
 {
 	const unsigned retreats = s->r->retreats;
@@ -268,7 +268,7 @@ static int serve_wanted(struct restore *s, struct planner *planners, struct dema
 	if (rc == 0 && retreats == s->r->retreats)
 		rc = restore_fetch_all(s, e);
 	(void)CACHE_RUN(s->r->cache, "DELETE FROM work", "");
-	return lookup_may_explain(s->r, rc) ? lookup_retreat(s->r, e) : rc;
+	return lookup_may_be_cause(s->r, rc) ? lookup_fall_back(s->r, e) : rc;
 }
 
 /* Polls for wanted blocks and copies them, until no disk has absent blocks. If the process is interrupted or fails, its

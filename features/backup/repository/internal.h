@@ -63,7 +63,7 @@ struct repository {
 	struct buf packs; /* struct target_file: the packs on the target */
 	uint64_t stored_bytes;
 	struct buf lookups; /* struct target_file: the lookup files, while they are used instead of the index */
-	unsigned retreats;  /* how often lookup_retreat() was called */
+	unsigned retreats;  /* how often lookup_fall_back() was called */
 	struct repository_change changes[REPOSITORY_DISKS_MAX]; /* BACKUP: the amount of new data on each disk */
 	size_t n_changes;
 };
@@ -166,14 +166,14 @@ int read_tree(struct repository *r, const struct id *id, struct buf *ret, struct
 int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size_t length, struct buf *ret,
 	      struct err *e) KEDGE_MUST_CHECK;
 /* [any] Sets @e to "pack is damaged", and returns -EBADMSG. */
-int damaged_pack(const struct id *pack, struct err *e);
+int err_damaged_pack(const struct id *pack, struct err *e);
 /* [any] Sets @e to "pack was deleted", and returns -EREMCHG, which tells callers to load the index again. */
-int vanished_pack(const struct id *pack, struct err *e);
+int err_deleted_pack(const struct id *pack, struct err *e);
 /* Records in the cache that the pack in row @pack is damaged, so that the next backup repairs it. Sets @e, and returns
  * -EBADMSG. */
-int suspect_pack(struct repository *r, int64_t pack, struct err *e);
+int record_damaged_pack(struct repository *r, int64_t pack, struct err *e);
 /* Sets @e to "the repository lacks blob @id", and returns -EBADMSG. */
-int missing_blob(const struct id *id, struct err *e);
+int err_missing_blob(const struct id *id, struct err *e);
 /* Reads the list of disks of the point @p into @ret. Unless @ret_files is NULL, also reads the tree of the point's
  * small files. */
 int read_point(struct repository *r, const struct point *p, struct manifest *ret, struct buf *ret_files,
@@ -299,7 +299,7 @@ int backup_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Runs BROWSE: sends the names of the directories directly below the target's path. */
 int browse_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Runs a dry run of COLLECT: sends the points that would be pruned, and changes nothing. */
-int foresee_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int collect_dry_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Runs COLLECT: prunes restore points, and frees their space. */
 int collect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Runs DESTROY: deletes all files of the repository. */

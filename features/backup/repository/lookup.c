@@ -197,14 +197,14 @@ int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t
 	return rc;
 }
 
-bool lookup_may_explain(const struct repository *r, int rc)
+bool lookup_may_be_cause(const struct repository *r, int rc)
 {
 	return lookup_is_open(r) && rc < 0 && rc != -EAGAIN;
 }
 
 /* The cache may be days old, and a backup may have replaced the lookup files. So this lists the files again, and marks
  * all cached packs as unusable, until their headers or the index are read again. */
-int lookup_retreat(struct repository *r, struct err *e)
+int lookup_fall_back(struct repository *r, struct err *e)
 {
 	CHECK(lookup_is_open(r));
 	if (++r->retreats > 1 || !list_files(r))

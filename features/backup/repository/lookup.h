@@ -60,11 +60,11 @@ bool lookup_is_open(const struct repository *r);
  * lookup_is_open(). */
 int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t n, struct err *e) KEDGE_MUST_CHECK;
 /* Returns whether the error @rc may only be a result of using lookup files instead of the index. If so, call
- * lookup_retreat(), and try again. */
-bool lookup_may_explain(const struct repository *r, int rc);
+ * lookup_fall_back(), and try again. */
+bool lookup_may_be_cause(const struct repository *r, int rc);
 /* Falls back after a failed lookup. The first call lists the lookup files again, and stops trusting the cached packs.
  * The second call loads the index. Blob rows that the caller holds become invalid. */
-int lookup_retreat(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int lookup_fall_back(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- lookup_files.c: these need the loaded index, and ignore failures, which the next run makes up for ---- */
 

@@ -40,7 +40,7 @@ static const struct operation {
 	{REPOSITORY_SERVE, serve_run, false, false},
 	{REPOSITORY_PROTECT, protect_run, false, false},
 	{REPOSITORY_SCRUB, scrub_run, false, true},
-	{REPOSITORY_FORESEE, foresee_run, false, true},
+	{REPOSITORY_COLLECT_DRY_RUN, collect_dry_run, false, true},
 	{REPOSITORY_DELTAS, deltas_run, false, true},
 	{REPOSITORY_ANNOUNCE, heartbeats_run, false, false},
 	{REPOSITORY_LISTEN, heartbeats_run, false, false},

@@ -29,7 +29,7 @@ static int mark_file(struct repository *r, struct marks *m, const struct buf *co
 		if (i > 0 && id_equal(&ids[i], &ids[i - 1]))
 			continue;
 		if (!cache_find(r->cache, false, &ids[i], &b))
-			return missing_blob(&ids[i], e);
+			return err_missing_blob(&ids[i], e);
 		set_bit(&m->used, b.row);
 	}
 	return 0;
@@ -43,7 +43,7 @@ static int mark_tree(struct repository *r, struct marks *m, const struct id *id,
 	int rc;
 
 	if (!cache_find(r->cache, true, id, &b) || has_bit(&m->incomplete, b.row) || depth == DEPTH_MAX)
-		return missing_blob(id, e);
+		return err_missing_blob(id, e);
 	if (has_bit(&m->used, b.row))
 		return 0;
 	rc = read_tree(r, id, &tree, e);

@@ -16,7 +16,7 @@
  *                                <-     result          always last
  *
  * To cancel, close the socket or send SIGTERM: the process removes its lock and exits. SIGKILL is safe at any time.
- * A process that sends nothing for REPOSITORY_SILENCE is stuck on its target, and should be killed.
+ * A process that sends nothing for REPOSITORY_HANG_TIMEOUT is stuck on its target, and should be killed.
  *
  * The store keeps a generation, a revision and an opaque state for each repository (docs/internals/backup-protocol.md,
  * B9 and B10). The owner's operations get all three, and run one at a time. Other operations may run on any node, at
@@ -37,10 +37,10 @@
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
 #define REPOSITORY_PASSWORD_BYTES_MIN 32 /* a password must be random, because the key derivation is cheap */
 /* The directory in each copy that holds reflinked disk snapshots (B18). */
-#define REPOSITORY_SHADOWS  "shadows"
-#define REPOSITORY_SILENCE  (120 * USEC_PER_SEC)
-#define HEARTBEAT_RING      32 /* heartbeats rotate through this many file names */
-#define HEARTBEAT_BYTES_MAX (1u << 20)
+#define REPOSITORY_SHADOWS      "shadows"
+#define REPOSITORY_HANG_TIMEOUT (120 * USEC_PER_SEC)
+#define HEARTBEAT_RING          32 /* heartbeats rotate through this many file names */
+#define HEARTBEAT_BYTES_MAX     (1u << 20)
 
 enum repository_operation {
 	/* Operations that only the repository's owner may run (B9). */
@@ -66,7 +66,7 @@ enum repository_operation {
 	/* SCRUB is a read-only operation on the built-in target. It needs all copies, and takes no lock. */
 	REPOSITORY_SCRUB, /* reads every file in every copy (B22) */
 	/* A read-only dry run of COLLECT. */
-	REPOSITORY_FORESEE, /* fails as COLLECT would; otherwise sends each point that COLLECT would prune */
+	REPOSITORY_COLLECT_DRY_RUN, /* fails as COLLECT would; otherwise sends each point that COLLECT would prune */
 	/* DELTAS transfers disk changes between sites. It needs no ownership, and takes no lock. */
 	REPOSITORY_DELTAS, /* runs each `step` message and replies with a `step`, until cancelled or a step fails */
 	/* ANNOUNCE and LISTEN run steps as DELTAS does, but for the heartbeats at `path`, and without a repository. The

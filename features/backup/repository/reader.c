@@ -10,21 +10,21 @@
 
 #define DAMAGE_REMEDY "use another point or target, and run `kedge backup verify`"
 
-int damaged_pack(const struct id *pack, struct err *e)
+int err_damaged_pack(const struct id *pack, struct err *e)
 {
 	return err_set(e, -EBADMSG, "pack %s is damaged; " DAMAGE_REMEDY, target_name("data", pack).text);
 }
 
-int suspect_pack(struct repository *r, int64_t pack, struct err *e)
+int record_damaged_pack(struct repository *r, int64_t pack, struct err *e)
 {
 	struct id name = cache_pack_name(r->cache, pack);
 
 	cache_set_damaged(r->cache, pack, 0);
 	cache_save(r->cache);
-	return damaged_pack(&name, e);
+	return err_damaged_pack(&name, e);
 }
 
-int vanished_pack(const struct id *pack, struct err *e)
+int err_deleted_pack(const struct id *pack, struct err *e)
 {
 	return err_set(e, -EREMCHG, "pack %.12s was deleted while it was being read; try again", id_format(pack).text);
 }
@@ -40,8 +40,8 @@ int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size
 	int rc = target_get(&r->target, target_name("data", pack).text, offset, length, ret, e);
 
 	if (rc == -ENOENT)
-		return vanished_pack(pack, e);
-	return rc == -EBADMSG ? damaged_pack(pack, e) : rc;
+		return err_deleted_pack(pack, e);
+	return rc == -EBADMSG ? err_damaged_pack(pack, e) : rc;
 }
 
 /* Reads the blob @b from the cache's local file of @pack. Returns false if that file is missing or damaged. */
@@ -59,7 +59,7 @@ static bool read_cached_tree(struct repository *r, const struct id *pack, const 
 	return is_read;
 }
 
-int missing_blob(const struct id *id, struct err *e)
+int err_missing_blob(const struct id *id, struct err *e)
 {
 	return err_set(e, -EBADMSG, "the repository lacks blob %.12s; " DAMAGE_REMEDY, id_format(id).text);
 }
@@ -100,7 +100,7 @@ static int fetch_tree(struct repository *r, const struct id *pack, const struct 
 		if (!has_hash(&content, pack))
 			note_damage(r, b->pack, &content);
 		if (blob_open_in(&r->key, &r->codec, b, &content, ret) < 0)
-			rc = damaged_pack(pack, e);
+			rc = err_damaged_pack(pack, e);
 	}
 	buf_free(&content);
 	return rc;
@@ -129,13 +129,13 @@ static int read_located(struct repository *r, bool is_tree, const struct id *id,
 
 	ret->len = 0;
 	if (!cache_find(r->cache, is_tree, id, &b))
-		return missing_blob(id, e);
+		return err_missing_blob(id, e);
 	pack = cache_pack_name(r->cache, b.pack);
 	if (is_tree)
 		return read_cached_tree(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
 	rc = read_pack(r, &pack, b.offset, b.length, &sealed, e);
 	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0 && !read_other_copy(r, &pack, &b, ret))
-		rc = suspect_pack(r, b.pack, e);
+		rc = record_damaged_pack(r, b.pack, e);
 	buf_free(&sealed);
 	return rc;
 }
@@ -148,7 +148,7 @@ int read_blob(struct repository *r, bool is_tree, const struct id *id, struct bu
 		rc = lookup_find(r, is_tree, id, 1, e);
 		if (rc == 0)
 			rc = read_located(r, is_tree, id, ret, e);
-	} while (lookup_may_explain(r, rc) && (rc = lookup_retreat(r, e)) == 0);
+	} while (lookup_may_be_cause(r, rc) && (rc = lookup_fall_back(r, e)) == 0);
 	return rc;
 }
 

@@ -57,7 +57,7 @@ int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const str
 	struct blob b = {0};
 
 	if (!is_zero && !cache_find(s->r->cache, false, id, &b))
-		return missing_blob(id, e);
+		return err_missing_blob(id, e);
 	(void)CACHE_RUN(s->r->cache, "INSERT INTO work VALUES (?, ?, ?, ?)", "hiii", id, b.row, (int64_t)disk,
 			(int64_t)chunk);
 	progress.total += is_zero ? 0 : disk_chunk_length(s->disks[disk], chunk);
@@ -189,7 +189,7 @@ static int copy_range(struct task *t)
 		const struct disk *disk = s->disks[p->disk];
 
 		if (!open_piece(j, p) && !(fetch_from_other_copy(j) && open_piece(j, p)))
-			return damaged_pack(&j->range.pack, &t->e);
+			return err_damaged_pack(&j->range.pack, &t->e);
 		if (p + 1 < end && follows(p, p + 1) && j->plain.len < WRITE_BYTES)
 			continue;
 		if (s->writes)
@@ -248,7 +248,7 @@ static int finish_job(struct restore *s, struct job *j, struct err *e)
 	int rc = task_wait(&j->task, e);
 
 	if (rc == -EBADMSG || j->has_damage)
-		(void)suspect_pack(s->r, j->pieces[0].blob.pack, NULL);
+		(void)record_damaged_pack(s->r, j->pieces[0].blob.pack, NULL);
 	j->gap_bytes = j->n = 0;
 	j->has_damage = false;
 	return rc;
@@ -299,7 +299,7 @@ static int locate_again(struct restore *s, struct err *e)
 		struct blob b;
 
 		if (!cache_find(cache, false, &id, &b))
-			return missing_blob(&id, e);
+			return err_missing_blob(&id, e);
 		(void)CACHE_RUN(cache, "UPDATE work SET blob = ? WHERE rowid = ?", "ii", b.row, cache_number(rows, 1));
 	}
 	return rc;

@@ -69,7 +69,7 @@ struct target_name target_name(const char *directory, const struct id *id)
 	return name;
 }
 
-bool target_retries(struct target *t, struct target_retry *retry, int rc)
+bool target_wait_to_retry(struct target *t, struct target_retry *retry, int rc)
 {
 	usec_t now = clock_boottime(), not_before = t->not_before, next;
 
@@ -94,7 +94,7 @@ int target_put(struct target *t, const char *name, const struct buf *content, st
 
 	do
 		rc = t->driver->put(t, name, content, e);
-	while (target_retries(t, &retry, rc));
+	while (target_wait_to_retry(t, &retry, rc));
 	return rc;
 }
 
@@ -106,7 +106,7 @@ int target_get(struct target *t, const char *name, uint64_t offset, size_t lengt
 	do {
 		ret->len = 0;
 		rc = t->driver->get(t, name, offset, length, ret, e);
-	} while (target_retries(t, &retry, rc));
+	} while (target_wait_to_retry(t, &retry, rc));
 	if (rc == 0 && length && ret->len != length)
 		return err_set(e, -EBADMSG, "%s is truncated", name);
 	return rc;
@@ -119,7 +119,7 @@ int target_remove(struct target *t, const char *name, struct err *e)
 
 	do
 		rc = t->driver->remove(t, name, e);
-	while (target_retries(t, &retry, rc));
+	while (target_wait_to_retry(t, &retry, rc));
 	return rc == -ENOENT ? 0 : rc;
 }
 

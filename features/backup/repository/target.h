@@ -89,7 +89,7 @@ struct target_retry {
 };
 /* Decides whether to retry after an attempt that returned @rc. If @rc is -EAGAIN and the target's `patience` has not
  * run out, sleeps for the back-off time and returns true. */
-bool target_retries(struct target *t, struct target_retry *retry, int rc);
+bool target_wait_to_retry(struct target *t, struct target_retry *retry, int rc);
 
 /* Uploads the file @name, with retries. The file appears complete and durable, or not at all. */
 int target_put(struct target *t, const char *name, const struct buf *content, struct err *e) KEDGE_MUST_CHECK;

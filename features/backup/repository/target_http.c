@@ -450,7 +450,7 @@ int target_subresource(struct target *t, const char *name, const char *subresour
 	do {
 		ret->len = 0;
 		rc = perform(q, e);
-	} while (target_retries(t, &retry, rc));
+	} while (target_wait_to_retry(t, &retry, rc));
 	return rc < 0 && status < 300 ? -EAGAIN : rc; /* without an HTTP error status, the server has not refused */
 }
 
@@ -499,7 +499,7 @@ static int list_objects(struct target *t, const char *directory, target_found fo
 			retry = (struct target_retry){0};
 		if (++pages == PAGES_MAX)
 			rc = err_set(e, -EIO, "%s sent a listing that does not end", t->location->url);
-	} while (rc == 0 ? marker.len > 0 : target_retries(t, &retry, rc));
+	} while (rc == 0 ? marker.len > 0 : target_wait_to_retry(t, &retry, rc));
 	buf_free(&prefix);
 	buf_free(&marker);
 	buf_free(&page);

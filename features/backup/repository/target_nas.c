@@ -420,7 +420,7 @@ static int walk(struct target *t, const char *directory, const char *below, targ
 
 	do
 		rc = read_directory(t, join(directory, below).text, &entries, e);
-	while (target_retries(t, &retry, rc));
+	while (target_wait_to_retry(t, &retry, rc));
 	for (size_t i = 0; rc == 0 && i < COUNT(struct nas_entry, &entries); i++) {
 		const struct nas_entry *entry = ITEMS(struct nas_entry, &entries) + i;
 

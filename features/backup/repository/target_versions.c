@@ -21,7 +21,7 @@ static int list_all(struct target *t, bool wants_directories, struct buf *ret, s
 
 		do
 			rc = target_list_versions(t, wants_directories, &marker, ret, e);
-		while (target_retries(t, &retry, rc));
+		while (target_wait_to_retry(t, &retry, rc));
 		if (rc < 0 || !marker.key[0])
 			return rc == -EAGAIN ? -EIO : rc;
 	}

@@ -64,7 +64,7 @@ static int upload_pack(struct task *t)
 		pack_header_seal(&u->r->key, &u->pack.blobs, content);
 		u->name = id_of(content->data, content->len);
 		rc = target->driver->put(target, target_name("data", &u->name).text, content, &t->e);
-	} while (target_retries(target, &retry, rc));
+	} while (target_wait_to_retry(target, &retry, rc));
 	return rc;
 }
 

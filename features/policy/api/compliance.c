@@ -121,7 +121,7 @@ static void pack_status(struct api *api, const struct kind_ops *ops, const char 
 		pack_protection(api, vm, spec, p);
 		store_last_backup(api->store, vm->spec.uuid, &backup, &drill);
 	}
-	skipped_find_gap(api->store, api->node, vm, &skipped);
+	skipped_find_unprotected(api->store, api->node, vm, &skipped);
 	skipped_pack(&skipped, p);
 	pack_age(p, "backup_age_sec", backup);
 	pack_age(p, "drill_age_sec", drill);
@@ -173,7 +173,7 @@ static enum compliance_result judge(struct api *api, const struct policy_spec *p
 			pack_status(api, kind_ops_named(o.kind->name), o.name, o.spec, &(struct pack){.out = &status});
 	o.status = kind_open(&u, &status);
 	if (out && o.kind == &vm_kind && tests_backups(p))
-		skipped_find_gap(api->store, api->node, node_find_vm(api->node, o.name), &skipped);
+		skipped_find_unprotected(api->store, api->node, node_find_vm(api->node, o.name), &skipped);
 	if (skipped.set) /* first, because long evidence is cut */
 		buf_printf(&evidence, "backups leave out %s; ", skipped_describe(&skipped).text);
 	if (attached && tests_backups(p))

@@ -14,7 +14,7 @@ struct rows {
 };
 
 /* Opens a map for the item @o, with the keys that objects and remarks have in common. */
-static void begin_row(const struct rows *rows, const struct outlook *o)
+static void begin_row(const struct rows *rows, const struct failover_preview_item *o)
 {
 	pack_map(rows->p);
 	pack_kv_str(rows->p, "plan", rows->plan);
@@ -24,7 +24,7 @@ static void begin_row(const struct rows *rows, const struct outlook *o)
 }
 
 /* Packs the item @o if it is an object, and skips remarks. */
-static void object_cb(void *ctx, const struct outlook *o)
+static void object_cb(void *ctx, const struct failover_preview_item *o)
 {
 	const struct rows *rows = ctx;
 
@@ -37,7 +37,7 @@ static void object_cb(void *ctx, const struct outlook *o)
 }
 
 /* Packs the item @o if it is a remark, and skips objects. */
-static void remark_cb(void *ctx, const struct outlook *o)
+static void remark_cb(void *ctx, const struct failover_preview_item *o)
 {
 	const struct rows *rows = ctx;
 
@@ -48,14 +48,14 @@ static void remark_cb(void *ctx, const struct outlook *o)
 }
 
 /* Packs under @key an array with the items that @visit selects from the failover previews of all @plans. */
-static void pack_rows(struct api *api, const struct site_plans *plans, const char *key, outlook_visit visit,
+static void pack_rows(struct api *api, const struct site_plans *plans, const char *key, failover_preview_visit visit,
 		      struct pack *p)
 {
 	pack_key(p, key);
 	pack_array(p);
 	for (size_t i = 0; i < plans->n; i++)
-		outlook_list(backup_state(api)->backups, &plans->v[i], &(struct backup_job){0}, visit,
-			     &(struct rows){plans->v[i].name, p});
+		failover_preview_list(backup_state(api)->backups, &plans->v[i], &(struct backup_job){0}, visit,
+				      &(struct rows){plans->v[i].name, p});
 	pack_end(p);
 }
 
@@ -91,7 +91,7 @@ int site_objects_adopt(struct api *api, const struct msgpack_object *object, con
 /* ---- dry runs ---- */
 
 /* Adds the problem or remark of the item @o to a dry run's @effects. */
-static void effect_cb(void *effects, const struct outlook *o)
+static void effect_cb(void *effects, const struct failover_preview_item *o)
 {
 	if (o->text[0])
 		effect_add(effects, o->blocks ? EFFECT_BLOCKED : EFFECT_WARNING, o->key.kind, o->key.name, "%s",
@@ -99,7 +99,7 @@ static void effect_cb(void *effects, const struct outlook *o)
 }
 
 /* Like effect_cb(), but only for remarks on VMs, because a test activates no other object. */
-static void test_effect_cb(void *effects, const struct outlook *o)
+static void test_effect_cb(void *effects, const struct failover_preview_item *o)
 {
 	if (strcmp(o->key.kind, "vm") == 0)
 		effect_cb(effects, o);
@@ -153,8 +153,8 @@ void site_objects_add_effects(struct api *api, const struct recovery_plan_spec *
 	if (action == SITE_HAND_OVER)
 		add_sets(api, plan, effects);
 	else
-		outlook_list(backup_state(api)->backups, plan, job,
-			     action == SITE_BEGIN_TEST ? test_effect_cb : effect_cb, effects);
+		failover_preview_list(backup_state(api)->backups, plan, job,
+				      action == SITE_BEGIN_TEST ? test_effect_cb : effect_cb, effects);
 	for (struct site_note note = {0};
 	     action != SITE_HAND_OVER && action != SITE_BEGIN_TEST && store_site_note_next(api->store, "", &note);)
 		if (note.flags & NOTE_DORMANT && strcmp(note.plan, plan->name) == 0)

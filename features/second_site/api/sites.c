@@ -282,7 +282,8 @@ static void add_effects(struct api *api, const struct site_view *v, const struct
 		add_rewind(v, job, effects);
 	else
 		add_loss(v, action, effects);
-	if (is_vm && job_starts_member(v, job) && (job->point[0] || !fate_in_job(api->store, &v->row, job)))
+	if (is_vm && job_starts_member(v, job) &&
+	    (job->point[0] || !peer_state_start_blockers(api->store, &v->row, job)))
 		effect_add(effects, EFFECT_START, v->kind, v->name, "is started here%s",
 			   action == SITE_FAIL_OVER && !v->row.is_released
 				   ? ", but only if the other site has handed it over by then"

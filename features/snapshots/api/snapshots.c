@@ -48,7 +48,7 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 		alert->severity = ALERT_CRITICAL;
 	if (holders.n_available == 0 && holders.former.copy.id)
 		suggest_former(alert, row, &holders);
-	backup_own_alert(l, first, &row->key);
+	backup_set_alert_owner(l, first, &row->key);
 }
 
 /* Raises `backup-at-risk` if the last scrub could not read all copies of the repository @row. If a backup policy covers
@@ -62,7 +62,7 @@ static void find_unverified(struct trouble_list *l, const struct backup_plan *pl
 		return;
 	(void)trouble_add(l, type, row->vm, "vm %s: the last scrub could not read all copies of its snapshots",
 			  row->vm);
-	backup_own_alert(l, 0, &row->key);
+	backup_set_alert_owner(l, 0, &row->key);
 }
 
 /* Returns true if the VM of @row was deleted, and its snapshots are to be erased together with it. */
@@ -93,7 +93,7 @@ void snapshots_find_alerts(struct trouble_list *l)
 		(void)trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
 				  "vm %s was deleted, but its snapshots still take %llu MiB per copy", row->vm,
 				  (unsigned long long)(row->stored_bytes >> 20));
-		backup_own_alert(l, first, &row->key);
+		backup_set_alert_owner(l, first, &row->key);
 	}
 }
 

@@ -78,7 +78,7 @@ static bool has_intact_data(const struct shadow_reader *s, struct copy *c)
 	return rc == 0 && id_equal(&digest, &s->disk->digest);
 }
 
-int shadow_restore_sums(const struct disk *d, struct err *e)
+int shadow_rebuild_sums(const struct disk *d, struct err *e)
 {
 	struct shadow_reader s;
 	int rc = shadow_reader_salvage(&s, d, e);
@@ -108,7 +108,7 @@ static int set_digest(struct disk *d, struct err *e)
 	return rc;
 }
 
-int shadows_identify(struct repository *r, struct manifest *m, struct err *e)
+int shadows_compute_digests(struct repository *r, struct manifest *m, struct err *e)
 {
 	struct err ignored;
 	int rc = 0;

@@ -67,12 +67,12 @@ int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length
 void shadow_digest_add(uint32_t extent, const void *sums, struct buf *ret);
 /* Rebuilds the checksums of a shadow if no copy matches its digest; only for the owner. Computes checksums from the
  * data of each copy in turn, and stores them in the first copy whose result matches the digest. */
-int shadow_restore_sums(const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+int shadow_rebuild_sums(const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
 /* Computes the digest of the checksums that the copy @c has stored for the shadow of @d. */
 int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
 /* Sets the digest of each shadow in @m, the manifest of a new restore point. -ENODATA: the copies disagree about a
  * digest, and the new shadows were deleted. */
-int shadows_identify(struct repository *r, struct manifest *m, struct err *e) KEDGE_MUST_CHECK;
+int shadows_compute_digests(struct repository *r, struct manifest *m, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- points.c ---- */
 

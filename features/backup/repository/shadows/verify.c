@@ -196,7 +196,7 @@ int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e)
 	/* No copy matched the digest. The repairs above may have changed that; otherwise rebuild checksums from the
 	 * data. */
 	if (rc == 0 && !c.reader.matching && k->r->is_owner) {
-		rc = shadow_restore_sums(d, e);
+		rc = shadow_rebuild_sums(d, e);
 		rc = rc < 0 ? rc : check_copies(&c, e);
 	}
 	if (c.is_scrub && (rc == -EBADMSG || c.damaged) && was_deleted(d))

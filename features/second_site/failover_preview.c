@@ -12,7 +12,7 @@
 struct walk {
 	const struct backups *backups;
 	const struct recovery_plan_spec *plan;
-	outlook_visit visit;
+	failover_preview_visit visit;
 	void *ctx;
 };
 
@@ -25,7 +25,7 @@ static KEDGE_PRINTF(4, 5) void remark(const struct walk *w, const char *kind, co
 	va_start(ap, format);
 	(void)vsnprintf(text, sizeof text, format, ap);
 	va_end(ap);
-	w->visit(w->ctx, &(struct outlook){resource_key(kind, name), .text = text});
+	w->visit(w->ctx, &(struct failover_preview_item){resource_key(kind, name), .text = text});
 }
 
 /* Reports the state and the problem of the object that @note describes. A dormant load balancer or VM set also blocks a
@@ -33,8 +33,8 @@ static KEDGE_PRINTF(4, 5) void remark(const struct walk *w, const char *kind, co
  * the set checks that it could create a VM. */
 static void visit_object(const struct walk *w, const struct site_note *note)
 {
-	struct outlook o = {resource_key(note->topic, note->subject), .text = note->problem,
-			    .blocks = note->flags & NOTE_BLOCKS};
+	struct failover_preview_item o = {resource_key(note->topic, note->subject), .text = note->problem,
+					  .blocks = note->flags & NOTE_BLOCKS};
 	struct store *store = w->backups->config.store;
 	char text[2 * BACKUP_TEXT_BYTES_MAX];
 	struct service_status status;
@@ -77,7 +77,7 @@ static void visit_objects(const struct walk *w)
 static void visit_standby(const struct walk *w, const struct site_vm *row, const struct backup_job *job)
 {
 	const struct backups_config *config = &w->backups->config;
-	const char *fate = fate_name(fate_in_job(config->store, row, job));
+	const char *fate = peer_state_name(peer_state_start_blockers(config->store, row, job));
 	char network[NAME_BYTES_MAX];
 	struct site_note note;
 	size_t n;
@@ -85,9 +85,9 @@ static void visit_standby(const struct walk *w, const struct site_vm *row, const
 
 	if (fate && !job->no_start && !job->point[0])
 		remark(w, "vm", row->vm, "would not be started, because it was %s where it was active", fate);
-	if (job->site_action == SITE_BEGIN_TEST && nics_find_cut(config->store, w->plan, row->vm, network))
-		remark(w, "vm", row->vm, NICS_CUT, network);
-	fate_of(config->store, row, &note);
+	if (job->site_action == SITE_BEGIN_TEST && nics_find_removed_in_test(config->store, w->plan, row->vm, network))
+		remark(w, "vm", row->vm, NICS_REMOVED_WARNING, network);
+	peer_state_of(config->store, row, &note);
 	if (note.vm[0] && strcmp(note.vm, row->vm) != 0)
 		remark(w, "vm", row->vm, "is named %s at the other site; kedge site sync renames it, or says why not",
 		       note.vm);
@@ -138,8 +138,8 @@ static void visit_leftovers(const struct walk *w)
 			       vms[i].spec.name);
 }
 
-void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
-		  outlook_visit visit, void *ctx)
+void failover_preview_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
+			   failover_preview_visit visit, void *ctx)
 {
 	const struct repository_key key = repository_key(plan->target, subject_of_configuration().key.uuid);
 	const struct walk w = {b, plan, visit, ctx};
@@ -179,7 +179,7 @@ void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan
 }
 
 /* Formats the item @o into the string @ctx, if it is the first item that blocks a failover. */
-static void obstacle_cb(void *ctx, const struct outlook *o)
+static void obstacle_cb(void *ctx, const struct failover_preview_item *o)
 {
 	char *ret = ctx, text[4 * BACKUP_TEXT_BYTES_MAX];
 
@@ -188,7 +188,8 @@ static void obstacle_cb(void *ctx, const struct outlook *o)
 		text_fit(ret, REASON_BYTES_MAX, text);
 }
 
-void outlook_find_obstacle(const struct backups *b, const struct recovery_plan_spec *plan, char ret[REASON_BYTES_MAX])
+void failover_preview_find_obstacle(const struct backups *b, const struct recovery_plan_spec *plan,
+				    char ret[REASON_BYTES_MAX])
 {
 	ret[0] = '\0';
 	visit_objects(&(struct walk){b, plan, obstacle_cb, ret});

@@ -30,7 +30,7 @@ static void read_vm_state(const struct msgpack_object *definition, struct site_n
 			ret->pooled |= 1U << i;
 }
 
-void fate_note_point(const struct pass *p, struct buf *ret)
+void peer_state_note_point(const struct standby_sync *p, struct buf *ret)
 {
 	struct store *store = p->task->backups->config.store;
 	struct site_note note = {NOTE_POINT, .time = p->newest.time};
@@ -67,7 +67,7 @@ static bool may_follow(const struct site_view *v, const struct rebuild_item *ite
 
 /* Returns the note on the VM @uuid, as the other site's configuration describes it in @item. If @item is NULL, the note
  * says that the VM was deleted. */
-static struct site_note note_of(const struct carry *c, const struct rebuild_item *item, const char *uuid)
+static struct site_note note_of(const struct object_sync *c, const struct rebuild_item *item, const char *uuid)
 {
 	struct site_note note = {NOTE_PEER, .flags = NOTE_DELETED};
 	const struct msgpack_object *status;
@@ -101,7 +101,7 @@ static void append_note(const struct site_note *note, struct buf *notes)
 
 /* Looks up the standby @v in the other site's configuration, by UUID or else by name, and appends the resulting struct
  * site_note values to @notes. Adds the VM to c->followed if it is active there. */
-static void read_member(struct carry *c, const struct site_view *v, struct buf *notes)
+static void read_member(struct object_sync *c, const struct site_view *v, struct buf *notes)
 {
 	struct rebuild_item *item = v->exists ? find_vm(&c->rebuild, v->row.uuid) : NULL;
 	struct rebuild_item *namesake = survey_find(&c->rebuild, resource_key("vm", v->row.vm));
@@ -127,10 +127,10 @@ static void read_member(struct carry *c, const struct site_view *v, struct buf *
 	c->followed[c->n_followed++] = item;
 }
 
-int fate_read_configuration_cb(struct task *t, void *carry)
+int peer_state_read_configuration_cb(struct task *t, void *carry)
 {
 	const struct backups_config *config = &t->backups->config;
-	struct carry *c = carry;
+	struct object_sync *c = carry;
 	struct buf notes = {0};
 	struct site_note note;
 
@@ -153,7 +153,7 @@ int fate_read_configuration_cb(struct task *t, void *carry)
 
 /* ---- queries ---- */
 
-bool fate_in_configuration(struct store *store, const char *uuid, struct site_note *ret)
+bool peer_state_from_configuration(struct store *store, const char *uuid, struct site_note *ret)
 {
 	struct site_note plan;
 
@@ -163,31 +163,31 @@ bool fate_in_configuration(struct store *store, const char *uuid, struct site_no
 	return plan.time > 0;
 }
 
-void fate_of(struct store *store, const struct site_vm *row, struct site_note *ret)
+void peer_state_of(struct store *store, const struct site_vm *row, struct site_note *ret)
 {
 	struct site_note configured;
 
 	if (!store_site_note(store, NOTE_POINT, row->uuid,
 			     ret)) /* an earlier release applied the backup, without a note */
 		ret->time = row->point_time;
-	if (!row->is_own && fate_in_configuration(store, row->uuid, &configured) && configured.time > ret->time)
+	if (!row->is_own && peer_state_from_configuration(store, row->uuid, &configured) && configured.time > ret->time)
 		*ret = configured;
 }
 
-uint64_t fate_in_job(struct store *store, const struct site_vm *row, const struct backup_job *job)
+uint64_t peer_state_start_blockers(struct store *store, const struct site_vm *row, const struct backup_job *job)
 {
 	struct site_note latest, point;
 
 	if (row->role == SITE_ACTIVE)
 		return 0;
-	fate_of(store, row, &latest);
+	peer_state_of(store, row, &latest);
 	if (!job->point[0])
 		return latest.flags & NOT_RUNNING;
 	(void)store_site_note(store, NOTE_POINT, row->uuid, &point);
 	return (point.flags & NOT_RUNNING) | (job->site_action == SITE_BEGIN_TEST ? 0 : latest.flags & NOTE_ISOLATED);
 }
 
-void fate_isolate(const char *vm, struct buf *ret)
+void peer_state_isolate(const char *vm, struct buf *ret)
 {
 	const struct command_resource_put put = {resource_key(ISOLATION_KIND, vm), .project = PROJECT_DEFAULT};
 	struct buf status = {0};
@@ -204,7 +204,7 @@ void fate_isolate(const char *vm, struct buf *ret)
 	buf_free(&status);
 }
 
-const char *fate_name(uint64_t flags)
+const char *peer_state_name(uint64_t flags)
 {
 	if (flags & (NOTE_DELETED | NOTE_ISOLATED))
 		return flags & NOTE_DELETED ? "deleted" : "isolated";

@@ -14,7 +14,7 @@
 
 /* The state for copying one object to this site. */
 struct copy {
-	struct carry *carry;
+	struct object_sync *carry;
 	const struct rebuild_item *item;
 	struct site_note note;
 	struct store_resource row;
@@ -28,7 +28,7 @@ struct copy {
 /* Returns true for a load balancer or a VM set. These objects act on their own, so their copies begin dormant (S13). */
 static bool is_balancer_or_set(const struct rebuild_item *item)
 {
-	return survey_is(item, REBUILD_BALANCER) || survey_is(item, BACKUP_SET_KIND);
+	return survey_is_kind(item, REBUILD_BALANCER) || survey_is_kind(item, BACKUP_SET_KIND);
 }
 
 /* Returns true if @item is an image or a boot file. */
@@ -74,15 +74,16 @@ static bool specs_differ(const struct kind *k, const struct msgpack_object *a, c
 
 /* Returns true if the other site's @item may overwrite the local object with @note. A copy follows its original until
  * it is edited here. An original follows its copy only after a handover, and until it is used or edited here (S12). */
-static bool may_overwrite(const struct carry *c, const struct rebuild_item *item, const struct site_note *note)
+static bool may_overwrite(const struct object_sync *c, const struct rebuild_item *item, const struct site_note *note)
 {
 	const struct backups_config *config = &c->rebuild.task->backups->config;
 
 	if (note->flags & NOTE_EDITED || site_has_other_peer(config->store, note->plan, c->plan->peer))
 		return false;
-	if (survey_is(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* it would replace running VMs */
+	if (survey_is_kind(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* it would replace running VMs */
 		return false;
-	if (!unpack_key(item->object, "is_copy") || survey_is(item, "network") || survey_is(item, PROJECT_KIND))
+	if (!unpack_key(item->object, "is_copy") || survey_is_kind(item, "network") ||
+	    survey_is_kind(item, PROJECT_KIND))
 		return note->flags & NOTE_COPY;
 	return note->flags & (NOTE_COPY | NOTE_LENT) && !dormant_is_in_use(config, &item->key);
 }
@@ -179,7 +180,7 @@ static void pack_documents(const struct copy *copy, struct pack *p)
 	pack_kv_str(p, "name", copy->item->key.name);
 	definition_copy(kind_open(&spec, &copy->spec), " kind name ", p);
 	definition_copy_key(survey_open_part(copy->item, "secret", &secret), "value", p);
-	if (survey_is(copy->item, "network")) /* applying a network changes only the fields that are named */
+	if (survey_is_kind(copy->item, "network")) /* applying a network changes only the fields that are named */
 		note_reset_missing(&network_kind, spec.root, p);
 	pack_end(p);
 	pack_end(p);
@@ -222,7 +223,7 @@ static int write_copy(struct task *t, struct copy *copy)
 		return t->error.code;
 	add_expectation(&copy->item->key, copy->row.revision, &commands);
 	site_note_put(&note, &commands);
-	if (survey_is(copy->item, BACKUP_SET_KIND)) {
+	if (survey_is_kind(copy->item, BACKUP_SET_KIND)) {
 		translate_references(copy->carry, copy->item, &packed);
 		objects_add_put(copy->item, (struct message_bin){copy->spec.data, copy->spec.len}, &packed, &commands);
 		rc = task_commit(t, &commands);
@@ -278,7 +279,7 @@ static int record_cb(struct task *t, void *arg)
 	(void)store_resource(store, key->kind, key->name, &copy->row);
 	copy->note.flags &= NOTE_BLOCKS | (now.flags & NOTE_EDITED ? NOTE_DORMANT : now.flags);
 	store_site_note_update(store, &copy->note, &t->effect);
-	if (survey_is(copy->item, BACKUP_SET_KIND) && copy->note.flags & NOTE_DORMANT)
+	if (survey_is_kind(copy->item, BACKUP_SET_KIND) && copy->note.flags & NOTE_DORMANT)
 		follow_size(store, copy->item, &t->effect);
 	if (t->effect.len > 0)
 		add_expectation(key, copy->row.revision, &t->effect);
@@ -306,7 +307,7 @@ static int fetch_files(struct rebuild *r, const struct rebuild_item *set)
 /* Restores the image or boot file @item from the other site's backups. */
 static int fetch_file(struct rebuild *r, struct rebuild_item *item)
 {
-	int rc = survey_look_at(r, item, r->request.source.key.target);
+	int rc = survey_select_point(r, item, r->request.source.key.target);
 
 	if (rc == PROTO_E_NOT_FOUND)
 		return err_set(&r->task->error, -EINVAL, "add include: [images] to the other site's backup policy");
@@ -317,17 +318,17 @@ static int fetch_file(struct rebuild *r, struct rebuild_item *item)
  * after the object's dependencies. VMs are skipped, because sync passes define them. */
 static int sync_object(struct rebuild *r, struct rebuild_item *item)
 {
-	struct copy copy = {CONTAINER_OF(r, struct carry, rebuild), item, .project = PROJECT_DEFAULT};
+	struct copy copy = {CONTAINER_OF(r, struct object_sync, rebuild), item, .project = PROJECT_DEFAULT};
 	struct task *t = r->task;
 	int rc;
 
-	if (is_file(item) || survey_is(item, "vm"))
+	if (is_file(item) || survey_is_kind(item, "vm"))
 		return is_file(item) ? fetch_file(r, item) : 0;
 	(void)unpack_str(unpack_key(item->object, "project"), copy.project, sizeof copy.project);
 	rc = task_call(t, decide_cb, &copy);
 	if (rc == 0 && copy.is_due)
 		rc = write_copy(t, &copy);
-	if (rc == 0 && survey_is(item, BACKUP_SET_KIND))
+	if (rc == 0 && survey_is_kind(item, BACKUP_SET_KIND))
 		rc = fetch_files(r, item);
 	if (rc < 0)
 		set_blocking_problem(&copy, t->error.text);
@@ -343,13 +344,13 @@ static int sync_object(struct rebuild *r, struct rebuild_item *item)
  * ever copied, even if a VM refers to it. */
 static int admit_cb(struct task *t, void *arg)
 {
-	const struct carry *c = arg;
+	const struct object_sync *c = arg;
 
 	for (struct rebuild_item *item = c->rebuild.items; item < c->rebuild.items + c->rebuild.n_items; item++) {
-		bool is_carried = is_balancer_or_set(item) || survey_is(item, "vm") || survey_is(item, "secret") ||
-				  survey_is(item, PROJECT_KIND);
+		bool is_carried = is_balancer_or_set(item) || survey_is_kind(item, "vm") ||
+				  survey_is_kind(item, "secret") || survey_is_kind(item, PROJECT_KIND);
 
-		if (survey_is(item, "network")) /* skip `lan`, which each site has, and mapped networks */
+		if (survey_is_kind(item, "network")) /* skip `lan`, which each site has, and mapped networks */
 			is_carried = strcmp(item->key.name, "lan") != 0 &&
 				     strcmp(recovery_plan_mapping(c->plan, item->key.name).to, item->key.name) == 0;
 		if (is_file(item))
@@ -371,23 +372,24 @@ static bool moves_with_plan(const struct rebuild *r, const struct rebuild_item *
 }
 
 /* Copies the objects of @kind, VM sets or load balancers, that serve the plan's VMs or that the plan names. */
-static void sync_kind(struct carry *c, const char *kind)
+static void sync_kind(struct object_sync *c, const char *kind)
 {
 	struct rebuild *r = &c->rebuild;
 
 	for (struct rebuild_item *item = r->items; item < r->items + r->n_items; item++)
-		if (survey_is(item, kind) &&
-		    (survey_serves(r, item, moves_with_plan) ||
-		     (survey_is(item, BACKUP_SET_KIND) && recovery_plan_has_set(c->plan, item->key.name))))
+		if (survey_is_kind(item, kind) &&
+		    (survey_has_vm(r, item, moves_with_plan) ||
+		     (survey_is_kind(item, BACKUP_SET_KIND) && recovery_plan_has_set(c->plan, item->key.name))))
 			objects_restore(r, item);
 }
 
 /* Returns true if the local object may move to the project that @item has at the other site. An unused original network
  * may move too, although its copy never overwrites it: its spec describes this site's wiring. */
-static bool may_move(const struct carry *c, const struct rebuild_item *item, const struct site_note *note)
+static bool may_move(const struct object_sync *c, const struct rebuild_item *item, const struct site_note *note)
 {
-	return may_overwrite(c, item, note) || (survey_is(item, "network") && unpack_key(item->object, "is_copy") &&
-						!dormant_is_in_use(&c->rebuild.task->backups->config, &item->key));
+	return may_overwrite(c, item, note) ||
+	       (survey_is_kind(item, "network") && unpack_key(item->object, "is_copy") &&
+		!dormant_is_in_use(&c->rebuild.task->backups->config, &item->key));
 }
 
 /* Appends the commands that remove all NICs of the standby @vm. They include a new version of its row, because the
@@ -416,7 +418,7 @@ static void disconnect(struct store *store, const char *vm, struct buf *ret)
 }
 
 /* Returns true if @vm is the standby of a VM that the other site has deleted. */
-static bool is_orphan(struct store *store, const struct carry *c, const char *vm)
+static bool is_orphan(struct store *store, const struct object_sync *c, const char *vm)
 {
 	char plan[NAME_BYTES_MAX];
 	struct site_vm row;
@@ -434,7 +436,7 @@ static bool is_orphan(struct store *store, const struct carry *c, const char *vm
 /* Removes the NICs of the standbys in @network whose VMs the other site has deleted. These standbys stay in their
  * project, and would keep the network from moving to another. @done collects the VMs that this log entry already
  * changes. */
-static void disconnect_orphans(struct task *t, const struct carry *c, const char *network, struct buf *done)
+static void disconnect_orphans(struct task *t, const struct object_sync *c, const char *network, struct buf *done)
 {
 	struct resource_key *users = xcalloc(VMS_MAX, sizeof *users);
 	struct store *store = t->backups->config.store;
@@ -456,7 +458,7 @@ static void disconnect_orphans(struct task *t, const struct carry *c, const char
 static int find_moves_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
-	const struct carry *c = arg;
+	const struct object_sync *c = arg;
 	struct buf disconnected = {0};
 
 	for (const struct rebuild_item *item = c->rebuild.items; item < c->rebuild.items + c->rebuild.n_items; item++) {
@@ -465,7 +467,7 @@ static int find_moves_cb(struct task *t, void *arg)
 		struct site_note note;
 		struct site_vm vm;
 
-		if (!item->is_visited || survey_is(item, PROJECT_KIND) ||
+		if (!item->is_visited || survey_is_kind(item, PROJECT_KIND) ||
 		    !store_resource(store, move.key.kind, move.key.name, &row) ||
 		    !unpack_str(unpack_key(item->object, "project"), move.project, sizeof move.project) ||
 		    strcmp(move.project, row.project) == 0)
@@ -475,7 +477,7 @@ static int find_moves_cb(struct task *t, void *arg)
 			site_note_put(&note, &t->effect);
 		else if (vm.role != SITE_STANDBY || !definition_has_text(item->object, "uuid", vm.uuid))
 			continue;
-		if (survey_is(item, "network"))
+		if (survey_is_kind(item, "network"))
 			disconnect_orphans(t, c, move.key.name, &disconnected);
 		message_encode(&command_project_move_type, &move, &t->effect);
 	}
@@ -485,7 +487,7 @@ static int find_moves_cb(struct task *t, void *arg)
 
 /* Returns true if the object of @note is an unedited, unused copy that may be deleted. Secrets and projects are never
  * deleted, because earlier backups need them. */
-static bool may_delete(const struct carry *c, const struct site_note *note)
+static bool may_delete(const struct object_sync *c, const struct site_note *note)
 {
 	struct store *store = c->rebuild.task->backups->config.store;
 	const struct resource_key key = resource_key(note->topic, note->subject);
@@ -506,7 +508,7 @@ static bool may_delete(const struct carry *c, const struct site_note *note)
 static int find_unneeded_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
-	const struct carry *c = arg;
+	const struct object_sync *c = arg;
 
 	CHECK(c->n_followed > 0); /* S12: without a followed VM, every copy would seem unneeded */
 	for (struct site_note note = {0}; store_site_note_next(store, "", &note);) {
@@ -534,7 +536,7 @@ static int find_unneeded_cb(struct task *t, void *arg)
 	return 0;
 }
 
-int carry_objects(struct carry *c)
+int object_sync_run(struct object_sync *c)
 {
 	struct rebuild *r = &c->rebuild;
 	int rc = task_call(r->task, admit_cb, c);

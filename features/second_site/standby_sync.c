@@ -29,7 +29,7 @@ uint64_t site_random(void)
 /* ---- reading and committing the member's row ---- */
 
 /* Sets p->leftover for a volume, or p->configured for a VM, from the stored notes. */
-static void read_notes(struct store *store, struct pass *p)
+static void read_notes(struct store *store, struct standby_sync *p)
 {
 	struct site_note note = {0};
 	struct store_volume v;
@@ -54,7 +54,7 @@ static int load_cb(struct task *t, void *arg)
 	const struct backups_config *config = &t->backups->config;
 	struct site_plans plans = {0};
 	const struct recovery_plan_spec *plan;
-	struct pass *p = arg;
+	struct standby_sync *p = arg;
 
 	(void)site_plans_refresh(&plans, config->store);
 	plan = site_plan_of(&plans, t->job.object);
@@ -72,38 +72,38 @@ static int load_cb(struct task *t, void *arg)
 	return plan ? 0 : task_cancelled(t);
 }
 
-void pass_prepare(struct pass *p, struct command_site_put *put)
+void standby_sync_prepare(struct standby_sync *p, struct command_site_put *put)
 {
 	put->expected = p->view.row.version;
 	put->row = p->row;
 	put->row.version = p->row.version = site_random();
 }
 
-void pass_committed(struct pass *p)
+void standby_sync_committed(struct standby_sync *p)
 {
 	p->view.row = p->row;
 }
 
-int pass_commit(struct pass *p, struct command_site_put *put, const struct buf *before)
+int standby_sync_commit(struct standby_sync *p, struct command_site_put *put, const struct buf *before)
 {
 	struct buf commands = {0};
 	int rc;
 
 	if (before)
 		buf_append(&commands, before->data, before->len);
-	pass_prepare(p, put);
+	standby_sync_prepare(p, put);
 	site_put_encode(put, &commands);
 	rc = task_commit(p->task, &commands);
 	buf_free(&commands);
 	if (rc == 0)
-		pass_committed(p);
+		standby_sync_committed(p);
 	else
 		p->row = p->view.row;
 	return rc;
 }
 
 /* Returns true if p->row differs from the stored row. */
-static bool row_has_changed(const struct pass *p)
+static bool row_has_changed(const struct standby_sync *p)
 {
 	struct buf stored = {0}, next = {0};
 	bool differs;
@@ -119,14 +119,14 @@ static bool row_has_changed(const struct pass *p)
 /* ---- finding the other site's newest backup ---- */
 
 /* Returns true if @identity is the ID of this pass's member. */
-static bool is_member(const struct pass *p, const char *identity)
+static bool is_member(const struct standby_sync *p, const char *identity)
 {
 	return strcmp(identity, p->row.identity[0] ? p->row.identity : p->row.uuid) == 0;
 }
 
 /* Returns true if the repository @source has the member's name. A prefix also matches for a volume, because earlier
  * releases truncated long names without adding a hash. */
-static bool has_name(const struct pass *p, const struct backup_source *source)
+static bool has_name(const struct standby_sync *p, const struct backup_source *source)
 {
 	const char *name = subject_bare_name(source->vm);
 
@@ -137,7 +137,7 @@ static bool has_name(const struct pass *p, const struct backup_source *source)
 
 /* Stores in @ret the ID of the member that the task's repository belongs to. A volume has a different ID at each site,
  * so its original ID may have to be read from the repository's newest backup, @last. */
-static int identify(struct pass *p, const struct repository_point *last, char ret[UUID_BYTES])
+static int identify(struct standby_sync *p, const struct repository_point *last, char ret[UUID_BYTES])
 {
 	int rc;
 
@@ -149,7 +149,7 @@ static int identify(struct pass *p, const struct repository_point *last, char re
 		return 0;
 	}
 	memcpy(p->task->spec.point, last->id, sizeof p->task->spec.point);
-	rc = pass_open_point(p);
+	rc = standby_sync_open_point(p);
 	memcpy(ret, p->lineage.identity, UUID_BYTES);
 	point_close(&p->point);
 	p->point = (struct opened_point){0};
@@ -158,7 +158,7 @@ static int identify(struct pass *p, const struct repository_point *last, char re
 
 /* Returns true if the repository @source may belong to the member, and is worth listing. The path of a VM's repository
  * may contain a former name of the VM; only the newest backup has the current name. */
-static bool is_candidate(const struct pass *p, const struct backup_source *source)
+static bool is_candidate(const struct standby_sync *p, const struct backup_source *source)
 {
 	if (site_is_volume(p->row.vm) || subject_kind(source->key.uuid) != SUBJECT_VM)
 		return has_name(p, source);
@@ -170,7 +170,7 @@ static bool is_candidate(const struct pass *p, const struct backup_source *sourc
 /* Returns true if the backup @last, of the member with @identity, should replace p->newest. A backup of a different VM
  * or volume qualifies if the configuration or a leftover note points to it, or if it has the member's name and is not
  * older than the member's role. */
-static bool is_better_point(const struct pass *p, const struct repository_point *last, const char *identity)
+static bool is_better_point(const struct standby_sync *p, const struct repository_point *last, const char *identity)
 {
 	if (last->time < p->newest.time)
 		return false;
@@ -180,7 +180,7 @@ static bool is_better_point(const struct pass *p, const struct repository_point 
 
 /* Returns true if the failure to list @source can be ignored, because the repository is not the member's own and is
  * deleted or unrelated. A bucket with versioning still lists the path of a deleted repository. */
-static bool may_ignore(const struct pass *p, const struct operation *op, const struct backup_source *source)
+static bool may_ignore(const struct standby_sync *p, const struct operation *op, const struct backup_source *source)
 {
 	if (is_member(p, source->key.uuid))
 		return false;
@@ -191,7 +191,7 @@ static bool may_ignore(const struct pass *p, const struct operation *op, const s
 /* Lists the other site's repository in @directory. If it has the best backup for the member so far, stores that backup
  * in p->newest and the repository in @ret. If several VMs or volumes have had the member's name, the one with the
  * newest backup is chosen. */
-static int consider_repository(struct pass *p, const char *directory, struct backup_source *ret)
+static int consider_repository(struct standby_sync *p, const char *directory, struct backup_source *ret)
 {
 	struct operation op = {.task = p->task,
 			       .request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC}};
@@ -205,7 +205,7 @@ static int consider_repository(struct pass *p, const char *directory, struct bac
 	rc = operation_run(&op);
 	if (rc < 0 && may_ignore(p, &op, source))
 		rc = 0;
-	while (op.n_points > 0 && catalog_is_discarded(&op.points[op.n_points - 1]))
+	while (op.n_points > 0 && catalog_is_safety_snapshot(&op.points[op.n_points - 1]))
 		op.n_points--;
 	if (rc == 0 && op.n_points > 0) {
 		const struct repository_point *last = &op.points[op.n_points - 1];
@@ -223,7 +223,7 @@ static int consider_repository(struct pass *p, const char *directory, struct bac
 
 /* Searches the other site's repositories for the member's newest backup, and stores it in p->newest. The task's source
  * becomes that backup's repository. p->newest.id stays empty if there is no backup. */
-static int find_newest(struct pass *p)
+static int find_newest(struct standby_sync *p)
 {
 	struct task *t = p->task;
 	struct operation op = {.task = t,
@@ -251,7 +251,7 @@ static int find_newest(struct pass *p)
 	return rc;
 }
 
-int pass_open_point(struct pass *p)
+int standby_sync_open_point(struct standby_sync *p)
 {
 	const struct msgpack_object *site;
 	char snapshot[NAME_BYTES_MAX] = "";
@@ -273,12 +273,12 @@ int pass_open_point(struct pass *p)
 }
 
 /* Opens the backup p->newest, and records its ID and term in the row as seen. */
-static int open_newest(struct pass *p)
+static int open_newest(struct standby_sync *p)
 {
 	int rc;
 
 	memcpy(p->task->spec.point, p->newest.id, sizeof p->task->spec.point);
-	rc = pass_open_point(p);
+	rc = standby_sync_open_point(p);
 	if (rc < 0)
 		return rc;
 	memcpy(p->row.seen, p->newest.id, sizeof p->row.seen);
@@ -288,7 +288,7 @@ static int open_newest(struct pass *p)
 
 /* Replaces the open newest backup by the earlier one that the job selects (S8). p->lineage keeps the term and the
  * origin of the newest backup. */
-static int open_earlier(struct pass *p)
+static int open_earlier(struct standby_sync *p)
 {
 	struct task *t = p->task;
 	const struct backup_source source = t->spec.source;
@@ -308,7 +308,7 @@ static int open_earlier(struct pass *p)
 		return rc;
 	point_close(&p->point);
 	memcpy(t->spec.point, chosen.id, sizeof t->spec.point);
-	rc = pass_open_point(p);
+	rc = standby_sync_open_point(p);
 	p->newest = (struct repository_point){.time = chosen.time};
 	memcpy(p->newest.id, chosen.id, sizeof p->newest.id);
 	lineage.is_released = false;
@@ -319,7 +319,7 @@ static int open_earlier(struct pass *p)
 /* ---- the work for each role ---- */
 
 /* Records the term of the other site's newest backup of an active member. That term reveals a conflict (S6). */
-static int check_for_conflict(struct pass *p)
+static int check_for_conflict(struct standby_sync *p)
 {
 	int rc = find_newest(p);
 
@@ -338,7 +338,7 @@ static int disks_cb(struct task *t, void *arg)
 }
 
 /* Completes a handover: takes the stopped member's final backup, and only then makes the member a standby (S4). */
-static int complete_handover(struct pass *p)
+static int complete_handover(struct standby_sync *p)
 {
 	struct command_site_put put = {0};
 	struct store_repository repository = {0};
@@ -359,12 +359,12 @@ static int complete_handover(struct pass *p)
 	memcpy(p->row.point, repository.newest_point, sizeof p->row.point);
 	p->row.point_time = repository.newest;
 	(void)snprintf(put.event, sizeof put.event, "handed over to the other site with snapshot %s", p->row.snapshot);
-	return pass_commit(p, &put, NULL);
+	return standby_sync_commit(p, &put, NULL);
 }
 
 /* Returns true if the other site's newest backup may overwrite the standby (S2). It must have a higher term, or the
  * same term while the disks hold no writes of this site, or belong to a VM that replaces the member. */
-static bool may_follow(const struct pass *p)
+static bool may_follow(const struct standby_sync *p)
 {
 	const struct site_vm *row = &p->row;
 
@@ -374,7 +374,7 @@ static bool may_follow(const struct pass *p)
 
 /* Returns the error that explains why the other site has no usable backup. Returns 0 after a handover, when it is
  * normal that the other site has nothing newer yet. */
-static int nothing_to_follow(struct pass *p)
+static int nothing_to_follow(struct standby_sync *p)
 {
 	if (p->view.exists && p->view.is_intact && p->row.is_own && !p->at[0])
 		return 0;
@@ -391,7 +391,7 @@ static int nothing_to_follow(struct pass *p)
 
 /* Updates the standby from the other site's newest backup, or from the one that a job selects. With @is_requested, even
  * an unchanged backup's definition is applied again, because the plan's networks may have changed. */
-static int follow_point(struct pass *p, bool is_requested)
+static int follow_point(struct standby_sync *p, bool is_requested)
 {
 	int rc = 0;
 
@@ -408,7 +408,7 @@ static int follow_point(struct pass *p, bool is_requested)
 /* Brings the standby up to date, from deltas and from the newest backup. Deltas are tried first because they are
  * cheaper, but a failing delta must not hold back a newer backup. The deltas after that backup are applied here only if
  * @is_requested, that is, for a waiting job or a missing standby. */
-static int sync_standby(struct pass *p, bool is_requested)
+static int sync_standby(struct standby_sync *p, bool is_requested)
 {
 	int rc = find_newest(p);
 
@@ -422,7 +422,7 @@ static int sync_standby(struct pass *p, bool is_requested)
 
 /* Turns a volume that a standby VM has detached into a standby of its own, if the other site backs that volume up
  * (S10). Returns 1 on success, so that a new sync pass fills it. */
-static int adopt_leftover(struct pass *p)
+static int adopt_leftover(struct standby_sync *p)
 {
 	struct site_note note = {.topic = NOTE_LEFTOVER};
 	struct buf commands = {0};
@@ -436,14 +436,15 @@ static int adopt_leftover(struct pass *p)
 	memcpy(p->row.identity, p->identity, sizeof p->row.identity);
 	text_fit(note.subject, sizeof note.subject, p->leftover);
 	site_note_delete(&note, &commands);
-	rc = pass_commit(p, &(struct command_site_put){.event = "continues as a standby for another site"}, &commands);
+	rc = standby_sync_commit(p, &(struct command_site_put){.event = "continues as a standby for another site"},
+				 &commands);
 	buf_free(&commands);
 	return rc < 0 ? rc : 1;
 }
 
 /* Brings the standby up to date, takes the optional snapshot, and commits the role `testing` with the test networks
  * (S7). */
-static int begin_test(struct pass *p)
+static int begin_test(struct standby_sync *p)
 {
 	struct command_site_put put = {.event = "test of the standby has begun"};
 	int rc = sync_standby(p, true);
@@ -460,19 +461,19 @@ static int begin_test(struct pass *p)
 	return define_standby(p, &put, true);
 }
 
-bool pass_takes_point(const struct site_vm *row, bool exists)
+bool standby_sync_takes_point(const struct site_vm *row, bool exists)
 {
 	return exists && (row->role == SITE_LEAVING || (row->role == SITE_ACTIVE && row->request == SITE_COPY));
 }
 
 /* Does the work that the member's role and request call for. Returns 0, an error, or 1 if this pass must end without
  * recording an outcome: the role or the request has changed, or the VM is still running. */
-static int run_for_role(struct pass *p)
+static int run_for_role(struct standby_sync *p)
 {
 	if (p->row.role == SITE_TESTING)
 		return 0;
 	if ((p->row.role != SITE_ACTIVE && !p->view.is_stopped) ||
-	    pass_takes_point(&p->row, p->view.exists) != p->task->is_writer)
+	    standby_sync_takes_point(&p->row, p->view.exists) != p->task->is_writer)
 		return 1;
 	if (p->task->is_writer)
 		return p->row.role == SITE_LEAVING ? complete_handover(p) : take_point(p->task, "");
@@ -486,12 +487,12 @@ static int run_for_role(struct pass *p)
 
 /* Commits the pass's error or success to the row, and marks the request @serial as answered. A standby that the leader
  * has just created is still blank; its primary answers the request after filling the disks. */
-static void record_outcome(struct pass *p, int rc, uint64_t serial)
+static void record_outcome(struct standby_sync *p, int rc, uint64_t serial)
 {
 	struct command_site_put put = {.answers = rc == 0 && p->row.is_blank ? 0 : serial};
 
 	text_fit(p->row.error, sizeof p->row.error, rc < 0 ? p->task->error.text : "");
-	if ((put.answers || row_has_changed(p)) && pass_commit(p, &put, NULL) < 0)
+	if ((put.answers || row_has_changed(p)) && standby_sync_commit(p, &put, NULL) < 0)
 		log_debug("vm %s: state of its recovery plan not recorded: %s", p->row.vm, p->task->error.text);
 }
 
@@ -501,15 +502,15 @@ static bool is_transient_error(int rc)
 }
 
 /* A job fails with the error that answers it, so errors that may pass are retried first. */
-void site_pass_run(struct task *t)
+void standby_sync_run(struct task *t)
 {
 	usec_t end = clock_boottime() + RETRY_FOR;
-	struct pass *p = xcalloc(1, sizeof *p);
+	struct standby_sync *p = xcalloc(1, sizeof *p);
 	uint64_t serial;
 	int rc;
 
 	do {
-		*p = (struct pass){.task = t};
+		*p = (struct standby_sync){.task = t};
 		rc = task_call(t, load_cb, p);
 		serial = p->row.request ? p->row.serial : 0;
 		p->is_patient = serial && clock_boottime() < end - RETRY_FOR + WAIT_FOR_OTHERS;

@@ -16,7 +16,7 @@
 #define SLEEP_STEP       (50 * USEC_PER_MS)
 
 /* The task that watches the other site's configuration for one plan. */
-struct carrier {
+struct config_watch {
 	struct task task; /* task.job.object names the plan */
 	_Atomic bool is_due;
 
@@ -72,7 +72,7 @@ static bool is_passive(const struct backups_config *config, const char *vm)
 static int load_plan_cb(struct task *t, void *arg)
 {
 	struct site_plans plans = {0};
-	struct carrier *c = arg;
+	struct config_watch *c = arg;
 
 	(void)site_plans_refresh(&plans, t->backups->config.store);
 	if (site_plan_named(&plans, t->job.object))
@@ -90,7 +90,7 @@ static int begin_cb(struct task *t, void *arg)
 	const struct backups_config *config = &t->backups->config;
 	const struct store_stamp stamp = store_configuration_stamp(config->store);
 	char job[NAME_BYTES_MAX];
-	struct carrier *c = arg;
+	struct config_watch *c = arg;
 
 	(void)load_plan_cb(t, c);
 	c->serves_job = c->is_requested;
@@ -110,7 +110,7 @@ static int begin_cb(struct task *t, void *arg)
 
 /* Stores the newest backup of the other site's configuration in @ret. @ret stays empty if that site has never backed up
  * its configuration. */
-static int find_configuration(struct carrier *c, struct repository_point *ret)
+static int find_configuration(struct config_watch *c, struct repository_point *ret)
 {
 	struct operation op = {.task = &c->task,
 			       .request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC}};
@@ -131,9 +131,9 @@ static int find_configuration(struct carrier *c, struct repository_point *ret)
  * each standby, because the last pass may have failed for lack of that object. */
 static int record_run_cb(struct task *t, void *arg)
 {
-	const struct carrier *c = CONTAINER_OF(t, struct carrier, task);
+	const struct config_watch *c = CONTAINER_OF(t, struct config_watch, task);
 	const struct backups_config *config = &t->backups->config;
-	const struct carry *carry = arg;
+	const struct object_sync *carry = arg;
 
 	buf_append(&t->effect, carry->notes.data, carry->notes.len);
 	store_site_note_update(config->store, &c->note, &t->effect);
@@ -149,7 +149,7 @@ static int record_run_cb(struct task *t, void *arg)
 
 /* Reads the configuration backup @point, and updates the plan's selected members and copied objects from it. A
  * configuration from below FEATURE_SITE_NOTES is ignored. */
-static int read_configuration(struct carrier *c, const struct repository_point *point, struct carry *carry)
+static int read_configuration(struct config_watch *c, const struct repository_point *point, struct object_sync *carry)
 {
 	struct rebuild *r = &carry->rebuild;
 	uint64_t level = 0;
@@ -168,9 +168,9 @@ static int read_configuration(struct carrier *c, const struct repository_point *
 	if (rc == 0)
 		rc = task_call(&c->task, load_plan_cb, c);
 	if (rc == 0)
-		rc = task_call(&c->task, fate_read_configuration_cb, carry);
+		rc = task_call(&c->task, peer_state_read_configuration_cb, carry);
 	if (rc == 0)
-		rc = carry_objects(carry);
+		rc = object_sync_run(carry);
 	if (rc == 0)
 		c->note.time = point->time;
 	else
@@ -181,7 +181,7 @@ static int read_configuration(struct carrier *c, const struct repository_point *
 /* Records the result @rc of a run in the plan's note. An error blocks a failover only if it follows another problem or
  * occurs in a job, because a single failure may be transient. No error blocks as long as the other site is not known to
  * back up its configuration. */
-static void note_outcome(struct carrier *c, const struct carry *carry, int rc, bool has_point)
+static void note_outcome(struct config_watch *c, const struct object_sync *carry, int rc, bool has_point)
 {
 	bool matters = (has_point || c->note.time) && (c->serves_job || c->note.problem[0]);
 
@@ -193,9 +193,9 @@ static void note_outcome(struct carrier *c, const struct carry *carry, int rc, b
 
 /* Applies the other site's newest configuration backup and commits the outcome, unless that backup is already
  * applied. */
-static int sync_configuration(struct carrier *c)
+static int sync_configuration(struct config_watch *c)
 {
-	struct carry carry = {.rebuild.task = &c->task, .plan = &c->plan};
+	struct object_sync carry = {.rebuild.task = &c->task, .plan = &c->plan};
 	struct repository_point point = {0};
 	int rc = find_configuration(c, &point);
 
@@ -213,14 +213,14 @@ static int sync_configuration(struct carrier *c)
 
 static int end_cb(struct task *t KEDGE_UNUSED, void *arg)
 {
-	((struct carrier *)arg)->is_busy = false;
+	((struct config_watch *)arg)->is_busy = false;
 	return 0;
 }
 
 /* Runs the watcher's task: one run per interval of the plan, or earlier when `is_due` is set. */
 static void run(struct task *t)
 {
-	struct carrier *c = CONTAINER_OF(t, struct carrier, task);
+	struct config_watch *c = CONTAINER_OF(t, struct config_watch, task);
 
 	while (!t->control.cancel) {
 		usec_t next;
@@ -238,16 +238,16 @@ static void run(struct task *t)
 
 /* ---- starting the watchers, and their interface for jobs ---- */
 
-bool carriers_manage(const struct task *t)
+bool config_watch_manages(const struct task *t)
 {
 	return t->run == run;
 }
 
-static struct carrier *find_watcher(const struct backups *b, const char *plan)
+static struct config_watch *find_watcher(const struct backups *b, const char *plan)
 {
 	for (struct task *t = b->tasks; t; t = t->next)
-		if (carriers_manage(t) && strcmp(t->job.object, plan) == 0)
-			return CONTAINER_OF(t, struct carrier, task);
+		if (config_watch_manages(t) && strcmp(t->job.object, plan) == 0)
+			return CONTAINER_OF(t, struct config_watch, task);
 	return NULL;
 }
 
@@ -256,7 +256,7 @@ static bool may_run(const struct backups *b)
 	return node_leads(b->config.node) && store_level(b->config.store) >= FEATURE_SITE_NOTES;
 }
 
-void carriers_step(struct backups *b)
+void config_watch_step(struct backups *b)
 {
 	char plans[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
 	size_t n = b->sites && may_run(b)
@@ -265,11 +265,11 @@ void carriers_step(struct backups *b)
 	struct store_resource row;
 
 	for (struct task *t = b->tasks; t; t = t->next)
-		if (carriers_manage(t) &&
+		if (config_watch_manages(t) &&
 		    (n == 0 || !store_resource(b->config.store, SITE_PLAN_KIND, t->job.object, &row)))
 			t->control.cancel = true;
 	for (size_t i = 0; i < n && store_resource(b->config.store, SITE_PLAN_KIND, plans[i], &row); i++) {
-		struct carrier *c = find_watcher(b, plans[i]);
+		struct config_watch *c = find_watcher(b, plans[i]);
 
 		if (!c) {
 			c = xcalloc(1, sizeof *c);
@@ -287,7 +287,7 @@ void carriers_step(struct backups *b)
  * more run. */
 static int await_cb(struct task *t, void *arg)
 {
-	struct carrier *c = find_watcher(t->backups, t->job.object);
+	struct config_watch *c = find_watcher(t->backups, t->job.object);
 	bool *is_needed = arg;
 
 	if (t->control.cancel)
@@ -309,7 +309,7 @@ static int await_cb(struct task *t, void *arg)
 	return c->is_busy || c->is_requested ? CALL_AGAIN : 0;
 }
 
-int carriers_await(struct task *t, bool is_needed)
+int config_watch_await(struct task *t, bool is_needed)
 {
 	return task_call(t, await_cb, &is_needed);
 }
@@ -334,7 +334,7 @@ static int check_cb(struct task *t, void *is_strict)
 	return 0;
 }
 
-int carriers_check(struct task *t, bool is_strict)
+int config_watch_check(struct task *t, bool is_strict)
 {
 	return task_call(t, check_cb, &is_strict);
 }
@@ -364,7 +364,7 @@ static int await_backup_cb(struct task *t, void *arg)
 		       "the configuration is not backed up; run `kedge backup run site:configuration`");
 }
 
-int carriers_publish(struct task *t, const char *target)
+int config_watch_await_backup(struct task *t, const char *target)
 {
 	return task_call(
 		t, await_backup_cb,
