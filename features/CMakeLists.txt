@@ -4,7 +4,7 @@ set(KEDGE_FEATURES
   disks
   links
   subnets
-  waits
+  slow_parts
   outages
   rehearsals
   planning

@@ -15,7 +15,7 @@ PATH = pathlib.Path("docs/reference/tested.md")
 HEADER = "| Feature | Tested with | Not tested | Steps | Last passed |"
 # The steps of the features that have no directory in tests/features.
 STEPS_ELSEWHERE = {"carried": "compose-files", "containers": "cluster-containers", "downloads": "cluster-jobs",
-                   "waits": "cluster-sick_parts"}
+                   "slow_parts": "cluster-sick_parts"}
 
 
 def rows(text: str) -> list[str]:

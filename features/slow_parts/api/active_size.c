@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The alert and the metrics of a volume's active size (V80). */
 #include "agent/api/cluster/members.h"
-#include "features/waits/api/waits.h"
+#include "features/slow_parts/api/slow_parts.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -28,7 +28,7 @@ static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 	size = (v->size + (1U << 30) - 1) >> 30 << 30;
 	size_format(a.limit, limit, sizeof limit);
 	size_write(size < VOLUME_ACTIVE_MAX ? size : VOLUME_ACTIVE_MAX, enough, sizeof enough);
-	t = trouble_add(l, &waits_alerts[WAITS_ACTIVE_SIZE], v->name,
+	t = trouble_add(l, &slow_parts_alerts[SLOW_PARTS_ACTIVE_SIZE], v->name,
 			"volume %s: scattered writes are slowed by its active size of %s", v->name, limit);
 	(void)snprintf(t->remedy, sizeof t->remedy,
 		       "run `kedge volume set %s active-size=%s`; more is then compared after a crash", v->name,
@@ -53,5 +53,6 @@ void active_size_collect(struct api *api, struct buf *out)
 
 	for (size_t i = 0; node_leads(api->node) && i < n; i++)
 		if (active_of(api, &volumes[i], &a))
-			metric_put(out, &waits_metrics[WAITS_ACTIVE_BYTES], volumes[i].name, "", (double)a.bytes);
+			metric_put(out, &slow_parts_metrics[SLOW_PARTS_ACTIVE_BYTES], volumes[i].name, "",
+				   (double)a.bytes);
 }

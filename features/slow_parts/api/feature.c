@@ -4,7 +4,7 @@
 #include "agent/api/cluster/members.h"
 #include "agent/node/links.h"
 #include "agent/node/unreliable.h"
-#include "features/waits/api/waits.h"
+#include "features/slow_parts/api/slow_parts.h"
 
 static int find_node(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e)
 {
@@ -110,10 +110,10 @@ static const struct method methods[] = {
 	{0},
 };
 
-const struct feature waits_feature[] = {{
+const struct feature slow_parts_feature[] = {{
 	.methods = methods,
-	.alerts = waits_alerts,
-	.metrics = waits_metrics,
-	.find_alerts = waits_find_alerts,
-	.collect = waits_collect,
+	.alerts = slow_parts_alerts,
+	.metrics = slow_parts_metrics,
+	.find_alerts = slow_parts_find_alerts,
+	.collect = slow_parts_collect,
 }};

@@ -8,7 +8,7 @@
 #include "agent/node/pools.h"
 #include "agent/node/unreliable.h"
 #include "features/disks/api/disks.h"
-#include "features/waits/api/waits.h"
+#include "features/slow_parts/api/slow_parts.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,9 +20,9 @@
 #define SET_ASIDE      "`kedge node set-aside NAME` lets VMs continue without it, until `kedge node take-back NAME`"
 
 enum { DISK, LINK, ASIDE };
-_Static_assert((int)WAITS_ACTIVE_SIZE == ASIDE + 1, "it follows them");
+_Static_assert((int)SLOW_PARTS_ACTIVE_SIZE == ASIDE + 1, "it follows them");
 
-const struct alert_type waits_alerts[] = {
+const struct alert_type slow_parts_alerts[] = {
 	[DISK] = {.code = "node-disk-slow",
 		  .severity = ALERT_WARNING,
 		  .cause = "For 30 s, writes have waited for a disk whose flushes take [four times as long as "
@@ -39,26 +39,26 @@ const struct alert_type waits_alerts[] = {
 			    "aside](../guides/slow-parts.md#setting-a-node-aside), so they are not in sync.",
 		   .remedy = "repair the node, and run `kedge node take-back NAME`",
 		   .resolved = "is no longer set aside"},
-	[WAITS_ACTIVE_SIZE] = {.code = "volume-active-size",
-			       .severity = ALERT_WARNING,
-			       .cause = "For 30 s, the guest has written [at random over more "
-					"data](storage.md#scattered-writes) than the "
-					"volume's `active-size`, which slows it.",
-			       .remedy = "raise it with `kedge volume set NAME active-size=SIZE`"},
+	[SLOW_PARTS_ACTIVE_SIZE] = {.code = "volume-active-size",
+				    .severity = ALERT_WARNING,
+				    .cause = "For 30 s, the guest has written [at random over more "
+					     "data](storage.md#scattered-writes) than the "
+					     "volume's `active-size`, which slows it.",
+				    .remedy = "raise it with `kedge volume set NAME active-size=SIZE`"},
 	{0},
 };
 
 enum { LOSS, IS_SLOW };
-_Static_assert((int)WAITS_ACTIVE_BYTES == IS_SLOW + 1, "it follows them");
+_Static_assert((int)SLOW_PARTS_ACTIVE_BYTES == IS_SLOW + 1, "it follows them");
 
-const struct metric waits_metrics[] = {
+const struct metric slow_parts_metrics[] = {
 	[LOSS] = {"kedge_node_port_loss_ratio", "gauge",
 		  "The share of packets that is lost at the node's port. Only the leader exports it.",
 		  .labels = {"node"}},
 	[IS_SLOW] = {"kedge_node_disk_slow", "gauge",
 		     "1 if a disk of the node is much slower than usual. Only the leader exports it.",
 		     .labels = {"node"}},
-	[WAITS_ACTIVE_BYTES] =
+	[SLOW_PARTS_ACTIVE_BYTES] =
 		{"kedge_volume_active_bytes", "gauge",
 		 "The part of the volume that would be compared after a crash. Only the leader exports it.",
 		 .labels = {"volume"}},
@@ -133,7 +133,7 @@ static void find_of_disk(struct trouble_list *l, const struct store_node *node, 
 		(void)snprintf(disk, sizeof disk, "the disk of pool %s", d->pool);
 	else
 		(void)unpack_str(unpack_key(disks_report(l->api, node->node), "volumes_disk"), disk, sizeof disk);
-	trouble_add(l, &waits_alerts[DISK], node->name,
+	trouble_add(l, &slow_parts_alerts[DISK], node->name,
 		    "node %s: writes wait for %s, which takes %.0f ms per flush instead of %.1f ms", node->name, disk,
 		    (double)d->time / USEC_PER_MS, (double)d->usual / USEC_PER_MS);
 }
@@ -182,7 +182,7 @@ static void find_of_pair(struct trouble_list *l, const struct store_node *node, 
 			 const char *rates)
 {
 	struct trouble *t = trouble_add(
-		l, &waits_alerts[LINK], node->name,
+		l, &slow_parts_alerts[LINK], node->name,
 		"node %s: writes wait for the link between its %s and the %s of node %s, which %s", node->name,
 		port_of(l->api, node->node).name, port_of(l->api, peer->node).name, peer->name, rates);
 
@@ -208,8 +208,8 @@ static void find_of_slow_link(struct trouble_list *l, const struct findings *f, 
 	(void)snprintf(rates, sizeof rates, "carries %.0f Mbit/s instead of %.0f%s", (double)link->rate * 8 / 1e6,
 		       (double)link->usual * 8 / 1e6, speed);
 	if (is_culprit(l->api, f, node->node, peer.node))
-		trouble_add(l, &waits_alerts[LINK], node->name, "node %s: writes wait for its %s, which %s", node->name,
-			    port.name, rates);
+		trouble_add(l, &slow_parts_alerts[LINK], node->name, "node %s: writes wait for its %s, which %s",
+			    node->name, port.name, rates);
 	else if (!is_culprit(l->api, f, peer.node, node->node) && node->node < peer.node)
 		find_of_pair(l, node, &peer, rates);
 }
@@ -219,16 +219,17 @@ static void find_of_node(struct trouble_list *l, const struct findings *f, const
 	const struct store_unreliable *lossy = node_verdict(l->api->node, node->node, UNRELIABLE_LINK);
 
 	if (node_verdict(l->api->node, node->node, UNRELIABLE_SET_ASIDE))
-		trouble_add(l, &waits_alerts[ASIDE], node->name, "node %s: its replicas are set aside", node->name);
+		trouble_add(l, &slow_parts_alerts[ASIDE], node->name, "node %s: its replicas are set aside",
+			    node->name);
 	if (f->disks[node->node].usual)
 		find_of_disk(l, node, &f->disks[node->node]);
 	if (lossy)
-		trouble_add(l, &waits_alerts[LINK], node->name, "node %s: %s", node->name, lossy->detail);
+		trouble_add(l, &slow_parts_alerts[LINK], node->name, "node %s: %s", node->name, lossy->detail);
 	else if (method_node_is_up(l->api, node->node))
 		find_of_slow_link(l, f, node);
 }
 
-void waits_find_alerts(struct trouble_list *l)
+void slow_parts_find_alerts(struct trouble_list *l)
 {
 	struct findings *f = l->quorum ? gather(l->api) : NULL;
 	struct store_node hosts[NODES_MAX];
@@ -239,15 +240,15 @@ void waits_find_alerts(struct trouble_list *l)
 	free(f);
 }
 
-void waits_collect(struct api *api, struct buf *out)
+void slow_parts_collect(struct api *api, struct buf *out)
 {
 	struct findings *f = node_leads(api->node) ? gather(api) : NULL;
 	struct store_node hosts[NODES_MAX];
 
 	for (size_t i = 0, n = f ? store_hosts(api->store, hosts, NODES_MAX) : 0; i < n; i++) {
-		metric_put(out, &waits_metrics[LOSS], hosts[i].name, "",
+		metric_put(out, &slow_parts_metrics[LOSS], hosts[i].name, "",
 			   node_port_loss(api->node, hosts[i].node) / 1000.0);
-		metric_put(out, &waits_metrics[IS_SLOW], hosts[i].name, "", f->disks[hosts[i].node].usual != 0);
+		metric_put(out, &slow_parts_metrics[IS_SLOW], hosts[i].name, "", f->disks[hosts[i].node].usual != 0);
 	}
 	active_size_collect(api, out);
 	free(f);

@@ -40,4 +40,4 @@ static const struct command node_commands[] = {
 
 static const struct cli_group groups[] = {{node_commands, .before = "node devices"}, {0}};
 
-const struct cli_feature waits_cli[] = {{.groups = groups}};
+const struct cli_feature slow_parts_cli[] = {{.groups = groups}};
