@@ -24,7 +24,7 @@ set(KEDGE_FEATURES
   reach
   patching
   containers
-  carried
+  container_files
   downloads
   builds
   selftest

@@ -148,7 +148,7 @@ static int mounted_cb(void *arg, const char *path, unsigned mode, const struct b
 	return 0;
 }
 
-/* In the form of features/carried/api/carried.h. */
+/* In the form of features/container_files/api/container_files.h. */
 static int add_mounted(struct bundle *b, const struct vm_container *c, struct err *e)
 {
 	struct mounted m = {.pack = &b->pack};

@@ -14,8 +14,8 @@ import times
 PATH = pathlib.Path("docs/reference/tested.md")
 HEADER = "| Feature | Tested with | Not tested | Steps | Last passed |"
 # The steps of the features that have no directory in tests/features.
-STEPS_ELSEWHERE = {"carried": "compose-files", "containers": "cluster-containers", "downloads": "cluster-jobs",
-                   "slow_parts": "cluster-sick_parts"}
+STEPS_ELSEWHERE = {"container_files": "compose-files", "containers": "cluster-containers",
+                   "downloads": "cluster-jobs", "slow_parts": "cluster-sick_parts"}
 
 
 def rows(text: str) -> list[str]:

@@ -49,7 +49,7 @@ ROWS = {
     "import": "cli/imports/import_plan.c cli/imports/import_volume.c",
     "import_by_a_node": "features/builds/api/import_methods.c",
     "container": "features/containers/cli/commands.c features/builds/api/complete.c",
-    "stack": "features/compose/volumes.c features/carried/api/complete.c",
+    "stack": "features/compose/volumes.c features/container_files/api/complete.c",
     "azure_template": "features/azure/machines.c",
     "set": "features/sets/api/vm_set_template.c features/sets/kinds/vm_set.c",
     "git_source": "features/gitops/api/source_plan.c",

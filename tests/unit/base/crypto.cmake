@@ -1,1 +1,1 @@
-kedge_test(unit_crypto SOURCES unit/base/test_crypto.c LINK kedge_carried kedge_net kedge_unlock kedge_features_kinds)
+kedge_test(unit_crypto SOURCES unit/base/test_crypto.c LINK kedge_container_files kedge_net kedge_unlock kedge_features_kinds)

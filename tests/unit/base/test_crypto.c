@@ -4,7 +4,7 @@
 #include "base/codec.h"
 #include "base/crypto.h"
 #include "base/storage/storage.h"
-#include "features/carried/seal.h"
+#include "features/container_files/seal.h"
 #include "features/encryption/recovery.h"
 #include "net/cipher.h"
 #include "net/x509.h"
@@ -82,7 +82,7 @@ static void test_sealed_records(void **state)
 	assert_int_equal(net_cipher_decrypt(&cipher, (const uint8_t *)"head", 4, sealed, n, out), 0);
 	assert_memory_equal(out, plain, n - NET_CIPHER_OVERHEAD);
 
-	carried_seal(&(struct buf){.data = plain, .len = sizeof plain}, key, &disk);
+	container_files_seal(&(struct buf){.data = plain, .len = sizeof plain}, key, &disk);
 	assert_sha256(disk.data, disk.len, files_disk_sha256);
 	buf_free(&disk);
 }

@@ -3,7 +3,7 @@
  *
  * The result is the document that the command line sends after its upload: the disks that receive files are large
  * enough and encrypted, and unchanged files keep their disk. */
-#include "features/carried/api/carried.h"
+#include "features/container_files/api/container_files.h"
 
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_spec.h"
@@ -28,7 +28,7 @@ struct completion {
 	char name[NAME_BYTES_MAX], disk[NAME_BYTES_MAX], image[NAME_BYTES_MAX];
 	char user_data[sizeof CONTAINER_FILES_SEED + 2 * BUNDLE_KEY_BYTES + DIGEST_BYTES_MAX]; /* "": it stays */
 	struct vm_spec spec;
-	struct carried_bundle bundle;
+	struct container_files_bundle bundle;
 };
 
 /* What the files need of a disk. */
@@ -149,7 +149,7 @@ static int pack_disks(const struct completion *x, struct pack *p, struct err *e)
 	}
 	if (rc == 0 && shared.size > 0)
 		rc = pack_disk(x, CONTAINER_DATA_DISK, NULL, shared, p, e);
-	shared = (struct need){(carried_sealed_bytes(&x->bundle.text) + MIB - 1) / MIB * MIB, false};
+	shared = (struct need){(container_files_sealed_bytes(&x->bundle.text) + MIB - 1) / MIB * MIB, false};
 	if (rc == 0)
 		rc = pack_disk(x, x->disk, NULL, shared, p, e);
 	pack_end(p);
@@ -211,7 +211,7 @@ static int choose_disk(struct completion *x, const struct applying *a, struct er
 	if (is_current(x))
 		return 0;
 	if (a->places.downloads &&
-	    carried_find_image(x->api, x->name, a->places.project, &x->bundle, x->image, key, e) < 0)
+	    container_files_find_image(x->api, x->name, a->places.project, &x->bundle, x->image, key, e) < 0)
 		return e->code;
 	(void)snprintf(x->disk, sizeof x->disk, CONTAINER_FILES_DISK "%0*x", CONTAINER_FILES_DIGITS,
 		       a->dry_run ? 0 : (uint32_t)random_u64());
@@ -225,15 +225,15 @@ static int complete(struct completion *x, const struct applying *a, struct buf *
 {
 	if (scope_check_in(x->api->caller, VERB_USE, "secret", a->places.project, e) < 0 ||
 	    apply_check_level(x->api, FEATURE_IMAGE_SOURCES, "vm", x->name, "a source in container.files", "", e) < 0 ||
-	    carried_bundle(&x->spec.container, unpack_key(x->doc, "sources"), &x->bundle, e) < 0 ||
+	    container_files_bundle(&x->spec.container, unpack_key(x->doc, "sources"), &x->bundle, e) < 0 ||
 	    choose_disk(x, a, e) < 0)
 		return e->code;
 	return pack_document(x, &(struct pack){.out = ret}, e);
 }
 
 /* Planning reports an invalid document. */
-int carried_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
-			struct err *e)
+int container_files_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
+				struct err *e)
 {
 	struct completion *x;
 	struct mistake m;

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Encrypts a files disk in the chunks that kedge-init reads. */
-#include "features/carried/seal.h"
+#include "features/container_files/seal.h"
 
 #include "base/crypto.h"
 
 #include <string.h>
 
-uint64_t carried_sealed_bytes(const struct buf *text)
+uint64_t container_files_sealed_bytes(const struct buf *text)
 {
 	return BUNDLE_HEADER_BYTES + (text->len / BUNDLE_CHUNK_BYTES + 1) * (BUNDLE_CHUNK_BYTES + BUNDLE_TAG_BYTES);
 }
 
-void carried_seal(const struct buf *text, const uint8_t key[BUNDLE_KEY_BYTES], struct buf *ret)
+void container_files_seal(const struct buf *text, const uint8_t key[BUNDLE_KEY_BYTES], struct buf *ret)
 {
-	size_t bytes = carried_sealed_bytes(text);
+	size_t bytes = container_files_sealed_bytes(text);
 	uint8_t *chunk = memset(buf_reserve(ret, bytes), 0, bytes);
 	uint64_t nonce[2] = {0};
 

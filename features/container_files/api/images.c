@@ -4,7 +4,7 @@
  * The request is refused with `not-yet` while a worker thread writes the image, and the leader adds it. The repeated
  * request finds it by the VM and the digest of the files. Its key is only in this node's memory until that request
  * succeeds, so another leader begins again, and the sweep of builds removes what was left. */
-#include "features/carried/api/carried.h"
+#include "features/container_files/api/container_files.h"
 
 #include "agent/api/objects/controller.h"
 #include "agent/api/requests/scope.h"
@@ -22,7 +22,7 @@ struct prepared {
 	uint8_t key[BUNDLE_KEY_BYTES];
 };
 
-struct carried_state {
+struct container_files_state {
 	struct prepared prepared[PREPARED_MAX];
 	size_t next;
 	/* One image is written at a time. */
@@ -37,12 +37,12 @@ struct carried_state {
 
 static void write_cb(uv_work_t *work)
 {
-	struct carried_state *state = work->data;
+	struct container_files_state *state = work->data;
 	struct image_writer *writer = NULL;
 	struct buf disk = {0};
 	int rc = image_writer_open(images_space(state->api->core->images), &writer, &state->error);
 
-	carried_seal(&state->text, state->current->key, &disk);
+	container_files_seal(&state->text, state->current->key, &disk);
 	if (rc == 0)
 		rc = image_writer_add(writer, disk.data, disk.len, &state->error);
 	if (rc == 0)
@@ -57,7 +57,7 @@ static void write_cb(uv_work_t *work)
 
 static void added_cb(void *ctx, int status, const struct store_result *result)
 {
-	struct carried_state *state = ctx;
+	struct container_files_state *state = ctx;
 
 	state->is_busy = false;
 	if (status == 0 && result->code)
@@ -66,7 +66,7 @@ static void added_cb(void *ctx, int status, const struct store_result *result)
 
 static void written_cb(uv_work_t *work, int status KEDGE_UNUSED)
 {
-	struct carried_state *state = work->data;
+	struct container_files_state *state = work->data;
 	const struct resource_key key = resource_key("vm", state->current->vm);
 	struct change c = {0};
 
@@ -79,9 +79,9 @@ static void written_cb(uv_work_t *work, int status KEDGE_UNUSED)
 	state->is_busy = controller_propose(state->api, &key, &c, added_cb, state);
 }
 
-static void begin(struct api *api, struct prepared *p, const struct carried_bundle *bundle)
+static void begin(struct api *api, struct prepared *p, const struct container_files_bundle *bundle)
 {
-	struct carried_state *state = feature_state(api, carried_feature);
+	struct container_files_state *state = feature_state(api, container_files_feature);
 
 	memcpy(p->digest, bundle->digest, sizeof p->digest);
 	(void)snprintf(p->image, sizeof p->image, CONTAINER_FILES_IMAGE "%0*x", CONTAINER_FILES_DIGITS,
@@ -98,10 +98,11 @@ static void begin(struct api *api, struct prepared *p, const struct carried_bund
 }
 
 /* A project that the request creates cannot own the image yet, and may use those of the default one. */
-int carried_find_image(struct api *api, const char *vm, const char *project, const struct carried_bundle *bundle,
-		       char ret_image[NAME_BYTES_MAX], uint8_t ret_key[BUNDLE_KEY_BYTES], struct err *e)
+int container_files_find_image(struct api *api, const char *vm, const char *project,
+			       const struct container_files_bundle *bundle, char ret_image[NAME_BYTES_MAX],
+			       uint8_t ret_key[BUNDLE_KEY_BYTES], struct err *e)
 {
-	struct carried_state *state = feature_state(api, carried_feature);
+	struct container_files_state *state = feature_state(api, container_files_feature);
 	struct prepared *p = state->prepared;
 
 	while (p < state->prepared + PREPARED_MAX && (strcmp(p->vm, vm) != 0 || strcmp(p->digest, bundle->digest) != 0))
@@ -128,9 +129,9 @@ int carried_find_image(struct api *api, const char *vm, const char *project, con
 
 static void close_state(struct api *api)
 {
-	((struct carried_state *)feature_state(api, carried_feature))->is_closed = true;
+	((struct container_files_state *)feature_state(api, container_files_feature))->is_closed = true;
 }
 
-const struct feature carried_feature[] = {{.state_bytes = sizeof(struct carried_state),
-					   .close = close_state,
-					   .objects.complete_vm = carried_complete_vm}};
+const struct feature container_files_feature[] = {{.state_bytes = sizeof(struct container_files_state),
+						   .close = close_state,
+						   .objects.complete_vm = container_files_complete_vm}};

@@ -3,14 +3,14 @@
  *
  * The flat document of such a container has `sources`: for each entry of container.files, a map from "" and the paths
  * below it, which begin with a slash, to a text or to {content, mode, uid, gid}. Errors are PROTO_E_*. */
-#ifndef KEDGE_FEATURES_CARRIED_API_CARRIED_H
-#define KEDGE_FEATURES_CARRIED_API_CARRIED_H
+#ifndef KEDGE_FEATURES_CONTAINER_FILES_API_CONTAINER_FILES_H
+#define KEDGE_FEATURES_CONTAINER_FILES_API_CONTAINER_FILES_H
 
 #include "agent/api/feature.h"
-#include "features/carried/seal.h"
+#include "features/container_files/seal.h"
 
 /* The plain text of a files disk. */
-struct carried_bundle {
+struct container_files_bundle {
 	struct buf text;
 	char digest[DIGEST_BYTES_MAX]; /* as the command line computes it */
 	struct {
@@ -19,19 +19,19 @@ struct carried_bundle {
 	} sources[ARRAY_LEN(((struct vm_container *)0)->files)];
 };
 
-extern const struct feature carried_feature[];
+extern const struct feature container_files_feature[];
 
 /* [any] bundle.c. Free the text of the zeroed @ret in any case. */
-int carried_bundle(const struct vm_container *c, const struct msgpack_object *sources, struct carried_bundle *ret,
-		   struct err *e) KEDGE_MUST_CHECK;
+int container_files_bundle(const struct vm_container *c, const struct msgpack_object *sources,
+			   struct container_files_bundle *ret, struct err *e) KEDGE_MUST_CHECK;
 
 /* [loop] images.c: the image with @bundle for a VM of @project, and its key. PROTO_E_NOT_YET: it is being written. */
-int carried_find_image(struct api *api, const char *vm, const char *project, const struct carried_bundle *bundle,
-		       char ret_image[NAME_BYTES_MAX], uint8_t ret_key[BUNDLE_KEY_BYTES],
-		       struct err *e) KEDGE_MUST_CHECK;
+int container_files_find_image(struct api *api, const char *vm, const char *project,
+			       const struct container_files_bundle *bundle, char ret_image[NAME_BYTES_MAX],
+			       uint8_t ret_key[BUNDLE_KEY_BYTES], struct err *e) KEDGE_MUST_CHECK;
 
 /* [loop] complete.c */
-int carried_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
-			struct err *e);
+int container_files_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
+				struct err *e);
 
 #endif

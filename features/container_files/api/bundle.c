@@ -3,7 +3,7 @@
  *
  * The paths of a source are sorted, after the directories that it only implies have been added. Nothing may lie below
  * a file or a link, so that no path leads out of its mount. */
-#include "features/carried/api/carried.h"
+#include "features/container_files/api/container_files.h"
 
 #include "base/codec.h"
 
@@ -183,8 +183,8 @@ static int add_source(struct writer *w, const struct container_file *file, const
 	return list_items(w, source, e) < 0 ? e->code : add_list(w, file, e);
 }
 
-int carried_bundle(const struct vm_container *c, const struct msgpack_object *sources, struct carried_bundle *ret,
-		   struct err *e)
+int container_files_bundle(const struct vm_container *c, const struct msgpack_object *sources,
+			   struct container_files_bundle *ret, struct err *e)
 {
 	struct writer *w = xcalloc(1, sizeof *w);
 	int rc = 0;
