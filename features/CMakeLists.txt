@@ -9,7 +9,7 @@ set(KEDGE_FEATURES
   rehearsals
   planning
   incidents
-  inside
+  guest_metrics
   maintenance
   backup
   isolation

@@ -54,7 +54,7 @@ enum peer_id {
 	PEER_HISTORY_VALUES,
 	PEER_FAILOVERS,
 	PEER_FAILOVER,     /* only inside PEER_FAILOVERS */
-	PEER_GUEST_SAMPLE, /* defined in features/inside/api/samples.c */
+	PEER_GUEST_SAMPLE, /* defined in features/guest_metrics/api/samples.c */
 	PEER_RAFT_FIRST = 64,
 	PEER_RAFT_LAST = 80,
 };

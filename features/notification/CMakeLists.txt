@@ -1,4 +1,4 @@
-kedge_library(notification SOURCES delivery.c formats.c incident_queue.c message.c LINK kedge_incidents kedge_inside kedge_job kedge_resource)
+kedge_library(notification SOURCES delivery.c formats.c incident_queue.c message.c LINK kedge_incidents kedge_guest_metrics kedge_job kedge_resource)
 
 target_link_libraries(kedge_features_api PUBLIC kedge_notification)
 

@@ -6,7 +6,7 @@
 
 #include "agent/job/job.h"
 #include "features/incidents/incident.h"
-#include "features/inside/sample.h"
+#include "features/guest_metrics/sample.h"
 #include "features/notification/kinds/notification.h"
 #include "proto/resource/resource.h"
 

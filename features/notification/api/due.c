@@ -6,7 +6,7 @@
  * message. And an alert that an incident explains waits for that incident's message, which then carries it. */
 #include "features/notification/api/target.h"
 
-#include "features/inside/api/inside.h"
+#include "features/guest_metrics/api/guest_metrics.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -170,7 +170,7 @@ static void describe_object(struct api *api, struct notice_alert *a)
 {
 	const struct store_vm *vm = a->kind && strcmp(a->kind, "vm") == 0 ? node_find_vm(api->node, a->object) : NULL;
 	const struct guest_sample *sample =
-		vm && strcmp(a->code, "vm-not-responding") == 0 ? inside_sample(api, vm) : NULL;
+		vm && strcmp(a->code, "vm-not-responding") == 0 ? guest_metrics_sample(api, vm) : NULL;
 	struct store_volume volume;
 
 	if (a->kind && strcmp(a->kind, "volume") == 0 && store_volume(api->store, a->object, &volume))

@@ -7,7 +7,7 @@ import { collectionOf, href, pageOf } from './route';
 import { silenceButton, silenceNote } from './silences';
 import { state } from './state';
 import { Alert, ClusterNode, Status, Vm, Volume } from './types';
-import { lastLines } from './vm/inside';
+import { lastLines } from './vm/guest_metrics';
 import { badge, soft, Tone, withCode } from './widgets';
 
 export type State = [Tone, string];

@@ -22,7 +22,7 @@ import { Doc, Kind, Resource, Status, Vm } from '../types';
 import { deletedCard } from '../vm/deleted';
 import { firewallSummary, firewallTab } from '../vm/firewall';
 import { firmwareText, hardwareTab } from '../vm/hardware';
-import { insideCard } from '../vm/inside';
+import { guestMetricsCard } from '../vm/guest_metrics';
 import { consoleTab, selectionActions, vmActions } from '../vm/menus';
 import { optionsCard } from '../vm/options';
 import { limitNotes, waitFacts } from '../vm/waits';
@@ -121,7 +121,7 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
         ['Firewall', object && h('a', { href: pageOf('vm', vm.name, 'firewall') }, firewallSummary(object.spec))],
         ['HA priority', vm.priority],
       ])),
-      insideCard(vm),
+      guestMetricsCard(vm),
       object && optionsCard(subjectOf(kind, object), vm),
       placementCard(vm.name),
       migrationResult(vm)),

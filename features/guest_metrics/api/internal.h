@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the files of this feature share in kedged. Everything is [loop]. */
-#ifndef KEDGE_INSIDE_API_INTERNAL_H
-#define KEDGE_INSIDE_API_INTERNAL_H
+#ifndef KEDGE_FEATURES_GUEST_METRICS_API_INTERNAL_H
+#define KEDGE_FEATURES_GUEST_METRICS_API_INTERNAL_H
 
-#include "features/inside/api/inside.h"
+#include "features/guest_metrics/api/guest_metrics.h"
 
 #define PROBES_MAX         8 /* guests that are queried simultaneously */
 #define PROBE_COMMANDS_MAX 4
@@ -45,7 +45,7 @@ struct waiter {
 	usec_t asked;
 };
 
-struct inside {
+struct guest_metrics {
 	struct probe *probes;      /* PROBES_MAX on each loop, from their first use */
 	struct subject **subjects; /* by UUID */
 	size_t n_subjects;
@@ -54,11 +54,11 @@ struct inside {
 	bool is_closed;
 };
 
-extern const struct feature inside_feature[];
+extern const struct feature guest_metrics_feature[];
 
-static inline struct inside *inside_of(struct api *api)
+static inline struct guest_metrics *guest_metrics_of(struct api *api)
 {
-	return feature_state(api, inside_feature);
+	return feature_state(api, guest_metrics_feature);
 }
 
 /* ---- probes.c ---- */
@@ -82,15 +82,15 @@ void samples_free(struct api *api);
 
 /* ---- sampler.c ---- */
 
-bool inside_step(struct api *api);
-void inside_close(struct api *api);
+bool guest_metrics_step(struct api *api);
+void guest_metrics_close(struct api *api);
 void method_vm_inside(struct api *api, struct request *r);
 
 /* ---- monitoring.c ---- */
 
-extern const struct alert_type inside_alerts[];
-extern const struct metric inside_metrics[];
-void inside_find_alerts(struct trouble_list *l);
-void inside_collect(struct api *api, struct buf *out);
+extern const struct alert_type guest_metrics_alerts[];
+extern const struct metric guest_metrics_table[];
+void guest_metrics_find_alerts(struct trouble_list *l);
+void guest_metrics_collect(struct api *api, struct buf *out);
 
 #endif

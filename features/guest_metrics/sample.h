@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a guest says about itself. The guest controls all of it, so every text is cut to its field and made printable,
  * and nothing but alerts and displays may rely on it. Everything is [any]. */
-#ifndef KEDGE_INSIDE_SAMPLE_H
-#define KEDGE_INSIDE_SAMPLE_H
+#ifndef KEDGE_FEATURES_GUEST_METRICS_SAMPLE_H
+#define KEDGE_FEATURES_GUEST_METRICS_SAMPLE_H
 
 #include "proto/proto.h"
 

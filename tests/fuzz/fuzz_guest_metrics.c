@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A guest's console and its agent's responses: any input leaves bounded, printable texts. */
-#include "features/inside/sample.h"
+#include "features/guest_metrics/sample.h"
 #include "tests/fuzz/fuzz.h"
 
 bool fuzz_seed(unsigned i, struct buf *ret)

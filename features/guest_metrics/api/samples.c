@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Keeps the latest sample of each guest, and exchanges samples between the hosts. Nothing is written to a disk. */
-#include "features/inside/api/internal.h"
+#include "features/guest_metrics/api/internal.h"
 
 #include "agent/api/objects/controller.h"
 
@@ -21,7 +21,7 @@ static const struct message_type sample_type = {PEER_GUEST_SAMPLE, "peer_guest_s
 
 struct subject *samples_find(struct api *api, const char *uuid, bool creates)
 {
-	struct inside *all = inside_of(api);
+	struct guest_metrics *all = guest_metrics_of(api);
 	size_t low = 0, high = all->n_subjects;
 	struct subject *s;
 
@@ -46,7 +46,7 @@ struct subject *samples_find(struct api *api, const char *uuid, bool creates)
 	return s;
 }
 
-const struct guest_sample *inside_sample(struct api *api, const struct store_vm *vm)
+const struct guest_sample *guest_metrics_sample(struct api *api, const struct store_vm *vm)
 {
 	const struct subject *s = vm->spec.run && !vm->is_export ? samples_find(api, vm->spec.uuid, false) : NULL;
 
@@ -63,7 +63,7 @@ void samples_frame(struct api *api, node_id_t from KEDGE_UNUSED, const uint8_t *
 	if (message_id(p, n, &id) < 0 || id != PEER_GUEST_SAMPLE ||
 	    message_decode(&sample_type, p, n, &message, NULL) < 0)
 		return;
-	s = samples_find(api, message.uuid, inside_of(api)->n_subjects < (size_t)2 * VMS_MAX);
+	s = samples_find(api, message.uuid, guest_metrics_of(api)->n_subjects < (size_t)2 * VMS_MAX);
 	if (s && unpack_open(&u, message.sample.p, message.sample.n) == 0) {
 		if (!s->sample)
 			s->sample = xcalloc(1, sizeof *s->sample);
@@ -93,7 +93,7 @@ void samples_publish(struct api *api, const char *uuid, const struct guest_sampl
 
 void samples_expire(struct api *api, usec_t now)
 {
-	struct inside *all = inside_of(api);
+	struct guest_metrics *all = guest_metrics_of(api);
 	size_t kept = 0;
 
 	for (size_t i = 0; i < all->n_subjects; i++) {
@@ -111,7 +111,7 @@ void samples_expire(struct api *api, usec_t now)
 
 void samples_free(struct api *api)
 {
-	struct inside *all = inside_of(api);
+	struct guest_metrics *all = guest_metrics_of(api);
 
 	for (size_t i = 0; i < all->n_subjects; i++) {
 		free(all->subjects[i]->sample);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads the responses of a guest agent and the end of a console, and packs the result. */
-#include "features/inside/sample.h"
+#include "features/guest_metrics/sample.h"
 
 #include "base/codec.h"
 

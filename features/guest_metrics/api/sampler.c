@@ -8,7 +8,7 @@
  * would make an idle guest write to its disk. So /proc/meminfo is opened once and read again. Handles are numbered
  * again at each boot, and a stale one could be that of a user's copy, so a handle is used only during the boot that has
  * it. */
-#include "features/inside/api/internal.h"
+#include "features/guest_metrics/api/internal.h"
 
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/objects/observations.h"
@@ -90,7 +90,7 @@ static void follow_boot(struct api *api, const struct store_vm *vm, struct subje
 	s->next_open = 0;
 }
 
-static bool is_awaited(const struct inside *all, const struct store_vm *vm, const struct subject *s)
+static bool is_awaited(const struct guest_metrics *all, const struct store_vm *vm, const struct subject *s)
 {
 	for (const struct waiter *w = all->waiters; w; w = w->next)
 		if (w->asked > s->last_probe && strcmp(w->vm, vm->spec.name) == 0)
@@ -103,7 +103,7 @@ static void consider(struct api *api, const struct store_vm *vm, struct probe *p
 {
 	struct subject *s = samples_find(api, vm->spec.uuid, true);
 	bool is_silent = observations_judge(api, vm).state == GUEST_NOT_RESPONDING;
-	bool is_urgent = is_silent != s->has_console || is_awaited(inside_of(api), vm, s);
+	bool is_urgent = is_silent != s->has_console || is_awaited(guest_metrics_of(api), vm, s);
 
 	if (!s->next_probe)
 		s->next_probe = now + SHORT_PAUSE;
@@ -123,7 +123,7 @@ static void consider(struct api *api, const struct store_vm *vm, struct probe *p
 /* False: some guests were not considered, because all probes are in use. */
 static bool start_probes(struct api *api, usec_t now)
 {
-	struct inside *all = inside_of(api);
+	struct guest_metrics *all = guest_metrics_of(api);
 	size_t n, at = 0;
 	const struct store_vm *vms = node_vms(api->node, &n);
 
@@ -196,7 +196,7 @@ static void finish(struct api *api, const struct probe *p, usec_t now)
 
 static void respond(struct api *api, struct request *r, const struct store_vm *vm)
 {
-	const struct guest_sample *sample = vm ? inside_sample(api, vm) : NULL;
+	const struct guest_sample *sample = vm ? guest_metrics_sample(api, vm) : NULL;
 	bool may_see_console =
 		vm && scope_check(api, &r->who, VERB_OPERATE, "vm", vm->spec.name, &(struct err){0}) == 0;
 	struct buf result = {0};
@@ -216,7 +216,7 @@ static void respond(struct api *api, struct request *r, const struct store_vm *v
 
 static void answer_waiters(struct api *api, usec_t now)
 {
-	for (struct waiter **at = &inside_of(api)->waiters, *w; (w = *at);) {
+	for (struct waiter **at = &guest_metrics_of(api)->waiters, *w; (w = *at);) {
 		const struct store_vm *vm = node_find_vm(api->node, w->vm);
 		const struct subject *s = vm && vm->spec.run ? samples_find(api, vm->spec.uuid, true) : NULL;
 
@@ -232,7 +232,7 @@ static void answer_waiters(struct api *api, usec_t now)
 
 void method_vm_inside(struct api *api, struct request *r)
 {
-	struct inside *all = inside_of(api);
+	struct guest_metrics *all = guest_metrics_of(api);
 	struct waiter *w = xcalloc(1, sizeof *w);
 	bool is_fresh = false;
 
@@ -253,7 +253,7 @@ void method_vm_inside(struct api *api, struct request *r)
 
 static void run_probes(struct api *api)
 {
-	struct probe *probes = inside_of(api)->probes;
+	struct probe *probes = guest_metrics_of(api)->probes;
 	bool is_busy = false;
 
 	for (size_t i = 0; i < PROBES_MAX && probes; i++)
@@ -269,9 +269,9 @@ static void run_probes(struct api *api)
 }
 
 /* Without a lease, the record may not show a guest's latest boot. */
-bool inside_step(struct api *api)
+bool guest_metrics_step(struct api *api)
 {
-	struct inside *all = inside_of(api);
+	struct guest_metrics *all = guest_metrics_of(api);
 	usec_t now = clock_boottime();
 
 	if (all->is_closed || now < all->next_step)
@@ -287,8 +287,8 @@ bool inside_step(struct api *api)
 	return false;
 }
 
-void inside_close(struct api *api)
+void guest_metrics_close(struct api *api)
 {
-	inside_of(api)->is_closed = true;
+	guest_metrics_of(api)->is_closed = true;
 	answer_waiters(api, USEC_INFINITY);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The alert and the metrics that derive from the samples. */
-#include "features/inside/api/internal.h"
+#include "features/guest_metrics/api/internal.h"
 
 #include "base/codec.h"
 #include "store/history/guest_state.h"
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-const struct alert_type inside_alerts[] = {
+const struct alert_type guest_metrics_alerts[] = {
 	{.code = "vm-file-system-full",
 	 .severity = ALERT_WARNING,
 	 .object_kind = "vm",
@@ -23,7 +23,7 @@ const struct alert_type inside_alerts[] = {
 
 enum { INFO, MEMORY, MEMORY_AVAILABLE, SIZE, USED };
 
-const struct metric inside_metrics[] = {
+const struct metric guest_metrics_table[] = {
 	[INFO] = {"kedge_vm_guest_info", "gauge", "1, with the operating system that the guest reports.",
 		  .labels = {"vm", "os"}, .object_kind = "vm"},
 	[MEMORY] = {"kedge_vm_guest_memory_total_bytes", "gauge", "The memory that the guest's kernel manages.",
@@ -39,25 +39,25 @@ const struct metric inside_metrics[] = {
 	{0},
 };
 
-void inside_collect(struct api *api, struct buf *out)
+void guest_metrics_collect(struct api *api, struct buf *out)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(api->node, &n);
 
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
-		const struct guest_sample *s = inside_sample(api, vm);
+		const struct guest_sample *s = guest_metrics_sample(api, vm);
 
 		if (!s || !s->os[0])
 			continue;
-		metric_put(out, &inside_metrics[INFO], vm->spec.name, s->os, 1);
+		metric_put(out, &guest_metrics_table[INFO], vm->spec.name, s->os, 1);
 		if (s->memory_bytes) {
-			metric_put(out, &inside_metrics[MEMORY], vm->spec.name, "", (double)s->memory_bytes);
-			metric_put(out, &inside_metrics[MEMORY_AVAILABLE], vm->spec.name, "",
+			metric_put(out, &guest_metrics_table[MEMORY], vm->spec.name, "", (double)s->memory_bytes);
+			metric_put(out, &guest_metrics_table[MEMORY_AVAILABLE], vm->spec.name, "",
 				   (double)s->memory_available_bytes);
 		}
 		for (const struct file_system *fs = s->file_systems; fs < s->file_systems + s->n_file_systems; fs++) {
-			metric_put(out, &inside_metrics[SIZE], vm->spec.name, fs->mount, (double)fs->total_bytes);
-			metric_put(out, &inside_metrics[USED], vm->spec.name, fs->mount, (double)fs->used_bytes);
+			metric_put(out, &guest_metrics_table[SIZE], vm->spec.name, fs->mount, (double)fs->total_bytes);
+			metric_put(out, &guest_metrics_table[USED], vm->spec.name, fs->mount, (double)fs->used_bytes);
 		}
 	}
 }
@@ -96,13 +96,13 @@ static void add_alert(struct trouble_list *l, const struct store_vm *vm, const s
 	char instance[NAME_BYTES_MAX];
 	struct trouble *t;
 
-	t = trouble_add(l, inside_alerts, vm->spec.name, "vm %s: file system %s is %u%% full (%llu MiB free)",
+	t = trouble_add(l, guest_metrics_alerts, vm->spec.name, "vm %s: file system %s is %u%% full (%llu MiB free)",
 			vm->spec.name, fs->mount, (unsigned)(100 * ((double)fs->used_bytes / (double)fs->total_bytes)),
 			(unsigned long long)((fs->total_bytes - fs->used_bytes) >> 20));
 	(void)snprintf(instance, sizeof instance, "%.24s/%016llx", vm->spec.name,
 		       (unsigned long long)fnv64(fnv64(FNV64_START, vm->spec.name, strlen(vm->spec.name) + 1),
 						 fs->mount, strlen(fs->mount)));
-	alert_key(inside_alerts, instance, t->key);
+	alert_key(guest_metrics_alerts, instance, t->key);
 	if (fs->fullness == FULLNESS_FULL)
 		t->severity = ALERT_CRITICAL;
 	if (name)
@@ -131,18 +131,18 @@ static void keep_unrefuted(struct trouble_list *l, const struct store_alert *a)
 	const struct store_vm *vm = node_find_vm(l->api->node, a->object);
 	struct guest_record guest;
 
-	if (vm && vm->spec.run && !has_figures(inside_sample(l->api, vm)) &&
+	if (vm && vm->spec.run && !has_figures(guest_metrics_sample(l->api, vm)) &&
 	    store_guest(l->api->store, vm->spec.uuid, &guest) && guest.since <= a->since &&
 	    (guest.booted <= a->since || clock_cluster() < guest.booted + BOOT_TIME_USUAL)) {
 		struct trouble *t =
-			trouble_add(l, inside_alerts, a->object, "%s, when its agent last responded", a->text);
+			trouble_add(l, guest_metrics_alerts, a->object, "%s, when its agent last responded", a->text);
 
 		t->severity = (enum alert_severity)a->severity;
 		memcpy(t->key, a->key, sizeof t->key);
 	}
 }
 
-void inside_find_alerts(struct trouble_list *l)
+void guest_metrics_find_alerts(struct trouble_list *l)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(l->api->node, &n);
@@ -152,10 +152,10 @@ void inside_find_alerts(struct trouble_list *l)
 		return;
 	known = xrealloc(NULL, ALERTS_MAX * sizeof *known); /* mostly untouched */
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++)
-		if (has_figures(inside_sample(l->api, vm)))
-			find_of_vm(l, vm, inside_sample(l->api, vm));
+		if (has_figures(guest_metrics_sample(l->api, vm)))
+			find_of_vm(l, vm, guest_metrics_sample(l->api, vm));
 	for (size_t i = 0, n_known = store_alerts(l->api->store, known, ALERTS_MAX); i < n_known; i++)
-		if (strncmp(known[i].key, inside_alerts->code, strlen(inside_alerts->code)) == 0)
+		if (strncmp(known[i].key, guest_metrics_alerts->code, strlen(guest_metrics_alerts->code)) == 0)
 			keep_unrefuted(l, &known[i]);
 	free(known);
 }

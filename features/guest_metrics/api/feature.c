@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Registers the samples of guests with kedged. */
-#include "features/inside/api/internal.h"
+#include "features/guest_metrics/api/internal.h"
 
 static const struct param params_inside[] = {
 	{"name", PARAM_STRING, "the name of a running VM", .required = true},
@@ -14,15 +14,15 @@ static const struct method methods[] = {
 	{0},
 };
 
-const struct feature inside_feature[] = {{
-	.state_bytes = sizeof(struct inside),
+const struct feature guest_metrics_feature[] = {{
+	.state_bytes = sizeof(struct guest_metrics),
 	.methods = methods,
-	.alerts = inside_alerts,
-	.metrics = inside_metrics,
-	.find_alerts = inside_find_alerts,
-	.collect = inside_collect,
-	.step = inside_step,
-	.close = inside_close,
+	.alerts = guest_metrics_alerts,
+	.metrics = guest_metrics_table,
+	.find_alerts = guest_metrics_find_alerts,
+	.collect = guest_metrics_collect,
+	.step = guest_metrics_step,
+	.close = guest_metrics_close,
 	.free = samples_free,
 	.on.frame = samples_frame,
 	.core.close = probes_close,

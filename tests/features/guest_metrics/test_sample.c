@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a guest reports stays bounded and printable. */
-#include "features/inside/sample.h"
+#include "features/guest_metrics/sample.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * Runs probes on the core loop, which owns the guests. It only copies the responses; the service loop parses them.
  *
  * Each loop has its own array, and a probe keeps its index in both. */
-#include "features/inside/api/internal.h"
+#include "features/guest_metrics/api/internal.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
@@ -50,7 +50,7 @@ static void read_tail(struct api *core, struct probe *p)
 static void exchange_cb(void *core_api, void *service_probes)
 {
 	struct api *core = core_api;
-	struct inside *own = inside_of(core);
+	struct guest_metrics *own = guest_metrics_of(core);
 	struct probe *theirs = service_probes;
 
 	if (!own->probes && !own->is_closed)
@@ -76,7 +76,7 @@ static void exchange_cb(void *core_api, void *service_probes)
 
 void probes_exchange(struct api *api)
 {
-	api_call_core(api, exchange_cb, inside_of(api)->probes);
+	api_call_core(api, exchange_cb, guest_metrics_of(api)->probes);
 }
 
 void probe_release(struct probe *probe)
@@ -88,7 +88,7 @@ void probe_release(struct probe *probe)
 
 void probes_close(struct api *api)
 {
-	struct inside *own = inside_of(api);
+	struct guest_metrics *own = guest_metrics_of(api);
 
 	for (size_t i = 0; i < PROBES_MAX && own->probes; i++) {
 		if (own->probes[i].state == PROBE_SENT)

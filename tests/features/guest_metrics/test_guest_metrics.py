@@ -27,7 +27,7 @@ class WithoutAnAgent(harness.ClusterCase):
         self.assertNotIn("kedge_vm_filesystem", str(monitoring.exported(c, 1)))
 
 
-class Inside(harness.ClusterCase):
+class WithAnAgent(harness.ClusterCase):
     slow = True
     needs_linux = True
     nodes = 2

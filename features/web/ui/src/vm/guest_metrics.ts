@@ -29,7 +29,7 @@ function fileSystemRow({ mount, used_bytes, total_bytes, space }: FileSystem): [
   return [mount, use(mount, used_bytes, total_bytes, space !== 'fine' && badge(space === 'full' ? 'bad' : 'warn', space === 'full' ? 'full' : 'nearly full'))];
 }
 
-export function insideCard(vm: Vm): Child {
+export function guestMetricsCard(vm: Vm): Child {
   const sample = vm.state === 'running' ? inside(vm.name) : undefined;
   if (!sample) return null;
   const { os, kernel, memory_bytes: total, memory_available_bytes: available = 0 } = sample;
