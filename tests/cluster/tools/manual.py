@@ -3,13 +3,14 @@
 import os
 import re
 import textwrap
+from collections.abc import Iterator
 
 FENCE = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 CODE_SPAN = re.compile(r"`([^`]+)`")
 
 
 class Page:
-    def __init__(self, path, text):
+    def __init__(self, path: str, text: str) -> None:
         self.path, self.text = path, text
         self.prose = FENCE.sub("", text)
 
@@ -19,17 +20,24 @@ class Page:
     def code_spans(self):
         return [" ".join(span.split()) for span in CODE_SPAN.findall(self.prose)]
 
-    def anchors(self):
-        """The fragment of each heading, as GitHub generates it, and the explicit ones."""
-        found = set(re.findall(r'<a id="([^"]+)">', self.prose))
-        for heading in re.findall(r"^#+ (.*)$", self.prose, re.M):
+    def explicit_anchors(self) -> set[str]:
+        return set(re.findall(r'<a id="([^"]+)">', self.prose))
+
+    def sections(self) -> Iterator[tuple[str, str, str]]:
+        """(heading, its fragment as GitHub generates it, the prose up to the next heading)."""
+        found = self.explicit_anchors()
+        parts = re.split(r"^#+ (.*)$", self.prose, flags=re.M)
+        for heading, prose in zip(parts[1::2], parts[2::2]):
             anchor = base = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
             repeats = 0
             while anchor in found:
                 repeats += 1
                 anchor = "%s-%d" % (base, repeats)
             found.add(anchor)
-        return found
+            yield heading, anchor, prose
+
+    def anchors(self):
+        return self.explicit_anchors() | {anchor for _, anchor, _ in self.sections()}
 
     def links(self):
         """(path from the root, fragment) of each relative link."""
@@ -39,7 +47,7 @@ class Page:
                 yield os.path.normpath(os.path.join(os.path.dirname(self.path), path)) if path else self.path, fragment
 
 
-def read(root):
+def read(root: str) -> dict[str, Page]:
     """{path from @root: Page}, without build output and hidden directories."""
     pages = {}
     for directory, children, names in os.walk(root):

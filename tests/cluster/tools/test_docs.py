@@ -16,6 +16,7 @@ import yaml
 
 import harness
 import manual
+import rules_page
 import ssh_image
 
 sys.path.append(os.path.join(harness.ROOT, "tests"))
@@ -54,15 +55,25 @@ class Text(unittest.TestCase):
         self.assertEqual({path for path in PAGES if path.startswith("docs/")} - listed - {indexes[0]}, set())
 
     def test_rule_numbers_are_unique_and_in_the_index(self) -> None:
-        rules = [(page.path.removeprefix("docs/"), m[2], m[3]) for page in PAGES.values()
-                 if page.path.startswith("docs/internals/") or page.path == "docs/reference/guarantees.md"
-                 for m in re.finditer(r"^(?:(?:- )?\*\*|(\| )(?!S3))([A-Z])(\d+)\b(?(1) \|)", page.text, re.M)]
-        numbers = [letter + number for _, letter, number in rules]
-        self.assertGreater(len(numbers), 200)
-        self.assertEqual({number for number in numbers if numbers.count(number) > 1}, set())
+        rules = rules_page.find(PAGES)
+        self.assertGreater(len(rules), 200)
+        self.assertEqual(rules_page.problems(rules), [])
         index = PAGES["docs/README.md"].text
-        self.assertEqual({(path, letter) for path, letter, _ in rules
+        series = {(rule.path.removeprefix("docs/"), rule.letter) for rule in rules}
+        self.assertEqual({(path, letter) for path, letter in series
                           if not re.search(r"\(%s\)[^[\n]*[( ]%s[,)]" % (re.escape(path), letter), index)}, set())
+
+    def test_the_page_of_rules_is_current(self) -> None:
+        self.assertEqual(PAGES[rules_page.PATH].text, rules_page.render(rules_page.find(PAGES)), rules_page.STALE)
+
+    def test_rules_are_read_in_each_form_and_faulty_numbers_detected(self) -> None:
+        page = manual.Page("docs/internals/x.md", "# X\n- **V1 Title.** Text.\n- **V2** A [b](c.md)\n  d. Text.\n\n"
+                                                  "| V2 | Cell. Text. |\n## Rule Z3\n\nFirst. Second.\n")
+        rules = rules_page.find({page.path: page})
+        self.assertEqual([(rule.summary, rule.anchor) for rule in rules],
+                         [("Title", "x"), ("A b d.", "x"), ("Cell.", "x"), ("First.", "rule-z3")])
+        self.assertEqual(rules_page.problems(rules),
+                         ["V2 is defined 2 times", "the series Z is missing from SERIES in rules_page.py"])
 
     def test_every_feature_is_in_their_list(self) -> None:
         names = {path.name for path in pathlib.Path(harness.ROOT, "features").iterdir() if path.is_dir()}
