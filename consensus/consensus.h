@@ -121,7 +121,7 @@ int consensus_propose(struct consensus *c, const void *entry, size_t n, consensu
 		      void *ctx) KEDGE_MUST_CHECK;
 
 /* The same for an entry that was derived from a settled state. Through a proxy, it is logged only if that state is
- * still current (S3). */
+ * still current (T3). */
 int consensus_propose_derived(struct consensus *c, const void *entry, size_t n, consensus_done done,
 			      void *ctx) KEDGE_MUST_CHECK;
 
