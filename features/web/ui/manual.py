@@ -25,7 +25,7 @@ INDEX = "docs/README.md"
 NAME_LENGTH_MAX = 63  # of a file that kedge-web serves
 HEADING = re.compile(r"<h([1-6])>(.*?)</h\1>", re.S)
 # These are written for developers, so the search finds them only by their headings.
-INTERNAL = ("docs/internals/", "docs/decisions/", "tests/", "CONTRIBUTING.md")
+INTERNAL = ("docs/internals/", "docs/decisions/", "tests/", "consensus/", "volume/", "CONTRIBUTING.md")
 PAGE = """<!doctype html>
 <html lang="en">
 <head>

@@ -79,6 +79,11 @@ class Text(unittest.TestCase):
         names = {path.name for path in pathlib.Path(harness.ROOT, "features").iterdir() if path.is_dir()}
         self.assertEqual(set(re.findall(r"^\| `(\w+)/`", PAGES["features/README.md"].text, re.M)), names)
 
+    def test_the_readme_of_a_directory_lists_its_source_files(self) -> None:
+        for directory in ("consensus", "volume/core"):
+            listed = {span for span in PAGES[directory + "/README.md"].code_spans() if re.fullmatch(r"\w+\.c", span)}
+            self.assertEqual(listed, {path.name for path in pathlib.Path(harness.ROOT, directory).glob("*.c")})
+
     def test_commands_and_options_exist(self):
         self.assertEqual([line for page in PAGES.values() for line in unknown_commands(page)], [])
 
