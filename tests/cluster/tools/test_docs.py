@@ -43,6 +43,14 @@ def unknown_commands(page):
                 yield "%s: %s" % (page.path, line)
 
 
+def named_releases(page):
+    """The release numbers and cluster feature levels in @page. A number with a unit, such as 0.5 ms, is no release."""
+    text = re.sub(r"\]\([^)]*\)", "", page.text)
+    text = re.sub(r"^Measured with .*|virtio-win [\d.]+", "", text, flags=re.M)
+    return re.findall(r"(?<![\w.$])0\.[1-9]\d*(?:\.\d+)?(?!\.?\d| ?(?:%|m?s\b|[KMG]i?B\b))"
+                      r"|(?<!-)\b[Ll]evels?\s\d+", text)
+
+
 class Text(unittest.TestCase):
     maxDiff = None
 
@@ -83,6 +91,18 @@ class Text(unittest.TestCase):
         for directory in ("consensus", "volume/core"):
             listed = {span for span in PAGES[directory + "/README.md"].code_spans() if re.fullmatch(r"\w+\.c", span)}
             self.assertEqual(listed, {path.name for path in pathlib.Path(harness.ROOT, directory).glob("*.c")})
+
+    def test_only_the_upgrade_pages_name_releases(self) -> None:
+        upgrade_pages = {"upgrade.md", "upgrade-notes.md", "whats-new.md"}
+        generated = {"alerts.md", "resources.md", "tested.md"}
+        self.assertEqual([(path, name) for path, page in PAGES.items()
+                          if path.startswith(("docs/guides/", "docs/reference/"))
+                          and os.path.basename(path) not in upgrade_pages | generated
+                          for name in named_releases(page)], [], "move these to docs/reference/upgrade-notes.md")
+
+    def test_a_named_release_is_detected(self) -> None:
+        page = manual.Page("x.md", "Before 0.11. With 0.9.8 or [level](y.md) 22, not 0.5 ms, 0.25 s or 10.0.1.0/24.")
+        self.assertEqual(named_releases(page), ["0.11", "0.9.8", "level 22"])
 
     def test_commands_and_options_exist(self):
         self.assertEqual([line for page in PAGES.values() for line in unknown_commands(page)], [])
