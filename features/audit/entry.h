@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * An entry of the audit trail: one line of JSON with fixed keys in a fixed order (docs/guides/audit.md). [any]
+ * An entry of the audit trail: one line of JSON with fixed keys in a fixed order (docs/reference/audit.md). [any]
  *
  * Text is percent-encoded, so a line is printable ASCII and has no JSON escapes. Its hash is the SHA-256 of all that
  * precedes `,"hash":`, which includes the hash of the previous entry. */
