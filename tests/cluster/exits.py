@@ -9,7 +9,7 @@ import time
 LINES = 32
 SILENT_S = 10
 KERNEL_FAULT = re.compile("BUG:|Oops|Kernel panic|detected stall|blocked for more|Out of memory")
-CRASH = "crashed; backtrace|check failed|Sanitizer|runtime error"
+CRASH = "crashed; backtrace|check failed|(?<!UndefinedBehavior)Sanitizer|runtime error(?!: applying zero offset)"
 FRAME = re.compile(r"(/\S+)\(\+(0x[0-9a-f]+)\) ?\[0x[0-9a-f]+\]")
 
 

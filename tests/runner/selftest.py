@@ -347,6 +347,14 @@ class Ci(Case):
             step = Step("unit", [os.path.join(harness.ROOT, "tests/runner/unit.sh"), self.dir])
             self.assertEqual(self.run_steps(step)["unit"].failed, failed)
 
+    def test_only_null_plus_zero_can_be_allowed(self):
+        subprocess.run(["clang", "-fsanitize=undefined", "-x", "c", "-", "-o", self.dir + "/add"], check=True,
+                       input=b"int main(int n, char **v) { char *p = 0; p += n - 1; return 0; }")
+        script = os.path.join(harness.ROOT, "tests/runner/sanitized.sh")
+        for argument, status in (([], 0), (["one"], 1)):
+            argv = [script, "--allow-null-plus-zero", self.dir + "/add", *argument]
+            self.assertEqual(subprocess.run(argv, capture_output=True, check=False).returncode, status)
+
 
 if __name__ == "__main__":
     harness.main()
