@@ -9,6 +9,7 @@ kedge_library(backup SOURCES
   ../snapshots/scrub.c
   ../snapshots/shadows.c
   ../snapshots/upkeep.c
+  ../snapshots/view.c
   caches.c
   catalog.c
   conflicts.c

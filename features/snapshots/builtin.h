@@ -18,7 +18,9 @@
 /* The most repositories that one builtin_step() examines for tidying, and again for scrubbing. */
 #define BUILTIN_ROWS_PER_STEP 64
 
-/* ---- copies.c ---- */
+#define BUILTIN_PATIENCE (10 * USEC_PER_SEC) /* how long to wait for a node that may be restarting */
+
+/* ---- view.c and copies.c ---- */
 
 /* The state of one node, and its role for one repository. */
 struct builtin_node {
@@ -46,6 +48,7 @@ struct builtin_view {
 	uint64_t disk_bytes; /* the total size of the VM's disks that a snapshot includes */
 	size_t n_nodes, wanted;
 	bool spares_absent; /* the cluster's level allows former copies (FEATURE_ABSENT_COPIES) */
+	bool reuses_former; /* every node builds a new copy from its former one (FEATURE_COPY_REUSE) */
 	struct builtin_node nodes[NODES_MAX];
 };
 
@@ -53,6 +56,8 @@ struct builtin_view {
 void builtin_load_view(const struct backups *b, const char *uuid, struct builtin_view *ret);
 /* [loop] A task_function that fills the struct builtin_view @view for the task's repository. */
 int builtin_load_view_cb(struct task *t, void *view);
+/* [any] Returns true if damage is recorded for the repository, or a holder has a failing disk. */
+bool builtin_is_suspect(const struct builtin_view *view);
 /* Chooses the nodes that hold the task's repository, brings their copies up to date, and commits the choice. The task
  * must be the owner. Further calls in the same generation do nothing. -ENOENT: no copy was usable, and the repository
  * was dropped because the job accepts the loss. */

@@ -28,6 +28,7 @@ struct local_copy {
 	struct backup_source source;
 	uint64_t id;
 	bool is_obsolete, is_listed; /* is_listed: the store lists the copy, as current or former */
+	bool is_wanted;              /* this node has no current copy of the repository, but may yet be given one */
 };
 
 struct sweep {
@@ -102,14 +103,19 @@ static void add_listed(struct sweep *s, struct store *store, const struct store_
 	}
 }
 
-/* Sets is_listed and is_obsolete of @copy from the store. @self is this node's number. */
+/* Sets is_listed, is_obsolete and is_wanted of @copy from the store. @self is this node's number. */
 static void classify_copy(struct store *store, uint32_t self, struct local_copy *copy)
 {
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
 	size_t n = store_snapshot_copies(store, copy->source.key.uuid, copies);
+	const struct repository_key key = repository_key(BUILTIN_TARGET, copy->source.key.uuid);
+	struct store_repository row;
 
-	for (size_t i = 0; i < n; i++)
+	copy->is_wanted = store_repository(store, &key, &row) && row.points > 0 && (row.node || n < SNAPSHOT_COPIES);
+	for (size_t i = 0; i < n; i++) {
 		copy->is_listed |= copies[i].number == self && copies[i].id == copy->id;
+		copy->is_wanted &= copies[i].number != self;
+	}
 	copy->is_listed |= store_copy_is_former(store, copy->source.key.uuid, &(struct snapshot_copy){self, copy->id});
 	copy->is_obsolete =
 		store_snapshot_copy_is_obsolete(store, copy->source.key.uuid, &(struct snapshot_copy){self, copy->id});
@@ -230,7 +236,13 @@ int builtin_claim_empty_directory(struct task *t)
 	return rc;
 }
 
-/* Erases @copy if it is obsolete and not marked as foreign. */
+/* Returns true unless the directory @fd certainly lacks the file @name. */
+static bool may_have(int fd, const char *name)
+{
+	return fd >= 0 && (faccessat(fd, name, F_OK, 0) == 0 || errno != ENOENT);
+}
+
+/* Erases @copy if it is obsolete, unless it is marked as foreign, or the next transfer can continue from it (B25). */
 static void sweep_copy(const struct task *t, const struct sweep *s, const struct local_copy *copy)
 {
 	char path[PATH_BYTES_MAX];
@@ -238,9 +250,12 @@ static void sweep_copy(const struct task *t, const struct sweep *s, const struct
 
 	path_of(s, copy, "", path);
 	fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	if (fd >= 0 && copy->is_listed) /* the disk is back in the node that wrote the copy */
-		(void)unlinkat(fd, FOREIGN_MARK, 0);
-	if (copy->is_obsolete && (fd < 0 || (faccessat(fd, FOREIGN_MARK, F_OK, 0) < 0 && errno == ENOENT)))
+	if (fd >= 0 && copy->is_listed) {
+		(void)unlinkat(fd, FOREIGN_MARK, 0); /* the disk is back in the node that wrote the copy */
+		(void)unlinkat(fd, REPOSITORY_UNFINISHED, 0);
+	}
+	if (copy->is_obsolete && !may_have(fd, FOREIGN_MARK) &&
+	    !(copy->is_wanted && may_have(fd, REPOSITORY_UNFINISHED)))
 		remove_tree(t, AT_FDCWD, path, 0);
 	if (fd >= 0)
 		(void)close(fd);

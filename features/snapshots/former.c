@@ -2,9 +2,9 @@
  * Handles former copies: snapshot copies that were left out while their node was down or failing (B14). Error messages
  * suggest such a copy as a fallback until it is discarded.
  *
- * The owner discards a former copy after it has read every current copy and found all restore points intact. Normally
- * the returned node has a new copy by then. If the node lacks the space for both copies, the verified copies of the
- * other holders must suffice. */
+ * The owner discards a former copy after it has read the current copies and found all restore points intact. Normally
+ * the returned node has a new copy by then, which has linked most files of the former one. The discard gives up none of
+ * those, so they are not read (B25). If the node has no new copy, every file of the other holders is read. */
 #include "features/snapshots/builtin.h"
 
 #include "store/backups/former_copies.h"
@@ -50,12 +50,24 @@ bool builtin_suggest_former(struct task *t, const struct builtin_view *view)
 	return true;
 }
 
-/* Reads and repairs every file in the copies @listed. If the damage is beyond repair, the error suggests a former
+/* Returns true if only the files that were not linked from the former copies need to be verified. */
+static bool may_skip_linked(const struct builtin_view *view)
+{
+	for (const struct builtin_node *node = view->nodes; node < view->nodes + view->n_nodes; node++)
+		if (node->former && node->is_up && !node->copy)
+			return false;
+	return !builtin_is_suspect(view);
+}
+
+/* Reads and repairs the files in the copies @listed. If the damage is beyond repair, the error suggests a former
  * copy. */
 static int verify_listed(struct task *t, const struct builtin_view *view, const struct copy_set *listed)
 {
-	struct operation op = {
-		.task = t, .request = {.operation = REPOSITORY_MIRROR, .read_percent = 100}, .copies = listed};
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_MIRROR,
+					   .read_percent = 100,
+					   .reads_changes = may_skip_linked(view)},
+			       .copies = listed};
 	int rc = operation_run(&op);
 
 	operation_close(&op);

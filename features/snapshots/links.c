@@ -180,7 +180,7 @@ static int open_link(struct task *t, const struct builtin_node *node, struct lin
 	int rc = node->row.node == t->backups->config.self ? 0 : -EMSGSIZE;
 
 	ret->fd = -1;
-	ret->copy = (struct repository_copy){.is_new = node->is_new};
+	ret->copy = (struct repository_copy){.is_new = node->is_new, .former = node->former};
 	(void)snprintf(ret->copy.directory, sizeof ret->copy.directory, "%.39s.%llu", t->spec.source.key.uuid,
 		       (unsigned long long)node->copy);
 	memcpy(ret->copy.node, node->row.name, sizeof ret->copy.node);

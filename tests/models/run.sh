@@ -40,6 +40,7 @@ build fetch_model
 build checksum_model
 build seal_model
 build snapshot_model
+build catch_up_model
 build shadow_model
 build kept_model
 build import_model
@@ -150,6 +151,10 @@ done
 run 0 snapshot_model
 for switch in nofence oneput listfirst onlynew nocas eraseearly nokeep adoptowned adoptpoints; do
 	run 1 snapshot_model $switch
+done
+run 0 catch_up_model
+for switch in noread anylink linkall linkpartial; do
+	run 1 catch_up_model $switch
 done
 run 0 repair_model
 for switch in nolock anypeer halfsettled nojoiner; do

@@ -12,7 +12,7 @@ kedge_program(kedge-backup SOURCES backup.c cache.c collect.c deletion.c device.
   fetch.c lock.c lookup.c lookup_files.c main.c marks.c open.c points.c prefetch.c protect.c reader.c restore.c spool.c
   state.c supervisor.c target.c target_directory.c
   nas_bin.c nas_nfs.c nas_smb.c s3_signature.c target_http.c target_nas.c target_versions.c verify.c writer.c
-  copies/copy.c copies/link.c copies/mirror.c copies/scrub.c
+  copies/catch_up.c copies/copy.c copies/link.c copies/mirror.c copies/reuse.c copies/scrub.c
   deltas/heartbeats.c deltas/receive.c deltas/run.c deltas/send.c
   shadows/digest.c shadows/holder.c shadows/points.c shadows/reader.c shadows/restore.c shadows/transfer.c shadows/verify.c
   LINK kedge_repository_format kedge_volume_cipher kedge_volume_nbd kedge_volume_record kedge_http PkgConfig::CURL PkgConfig::NBD PkgConfig::SQLITE

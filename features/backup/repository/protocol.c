@@ -27,7 +27,7 @@ TYPE(repository_location, REPOSITORY_LOCATION, F(U32, target), F(STR, url), F(ST
 #undef T
 
 #define T struct repository_copy
-TYPE(repository_copy, REPOSITORY_COPY, F(STR, directory), F(STR, node), F(BOOL, is_new), F(BIN, keys));
+TYPE(repository_copy, REPOSITORY_COPY, F(STR, directory), F(STR, node), F(BOOL, is_new), F(BIN, keys), F(U64, former));
 #undef T
 
 #define T struct repository_ready

@@ -37,7 +37,9 @@
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
 #define REPOSITORY_PASSWORD_BYTES_MIN 32 /* a password must be random, because the key derivation is cheap */
 /* The directory in each copy that holds reflinked disk snapshots (B18). */
-#define REPOSITORY_SHADOWS      "shadows"
+#define REPOSITORY_SHADOWS "shadows"
+/* An empty file in a new copy, which keeps kedged from erasing the copy after an interrupted transfer (B25). */
+#define REPOSITORY_UNFINISHED   "unfinished"
 #define REPOSITORY_HANG_TIMEOUT (120 * USEC_PER_SEC)
 #define HEARTBEAT_RING          32 /* heartbeats rotate through this many file names */
 #define HEARTBEAT_BYTES_MAX     (1u << 20)
@@ -122,9 +124,11 @@ struct repository_request {
 	uint32_t patience_sec; /* how long to wait for a target that stalls or asks for a retry; 0: 60 s */
 	/* BACKUP: prepare the copies to hold shadows (B18). MIRROR: fail unless every copy can hold shadows. */
 	bool wants_shadows;
-	uint64_t held_before;   /* COLLECT: intact points with a lower number are on hold, and are not pruned */
-	bool wants_digests;     /* BACKUP: record a digest of each shadow (B21) */
-	bool reads_changes;     /* RESTORE: the check of `read_percent` skips blocks shared with `previous` */
+	uint64_t held_before; /* COLLECT: intact points with a lower number are on hold, and are not pruned */
+	bool wants_digests;   /* BACKUP: record a digest of each shadow (B21) */
+	/* RESTORE: the check of `read_percent` skips blocks shared with `previous`. MIRROR: it skips the files that the
+	 * copies have linked from their `former` ones (B25). */
+	bool reads_changes;
 	uint64_t deltas_before; /* COLLECT: also delete the deltas of chains with a lower number */
 	bool shares_link;       /* deltas use the same network link, so send only a few requests at a time */
 	/* This cluster's ID, if another cluster owns the repository; it goes into the lock file (B11). */
@@ -171,6 +175,7 @@ struct repository_copy {
 	char node[NAME_BYTES_MAX]; /* the name of the node that holds the copy, for error messages */
 	bool is_new;               /* the copy does not exist yet, and the owner creates it */
 	struct message_bin keys;   /* the session keys of the socket, as a struct bulk_handover */
+	uint64_t former;           /* the ID of the same node's former copy; 0: none */
 };
 
 struct repository_ready {

@@ -50,6 +50,16 @@ enum copy_verb {
 	/* These requests change nothing, so readers may send them too. */
 	COPY_SHADOW_DIGEST, /* hashes the checksums of `length` extents, from extent `offset` (B21) */
 	COPY_HASH,          /* returns the SHA-256 of the file `name` */
+	COPY_SHADOW_HASH,   /* verifies a range, and returns the SHA-256 of each of its blocks */
+	/* Returns a byte for each piece of the extent at `offset`: 1 if the piece has the same disk addresses and
+	 * checksums in the shadow whose ID is the payload. */
+	COPY_SHADOW_COMPARE,
+	COPY_LIST_LINKED, /* like COPY_LIST, but only the files that are linked from the older copy with the ID `offset`
+			   */
+	/* These requests are accepted only from the repository's owner (B25). */
+	COPY_SHADOW_INHERIT, /* like COPY_SHADOW_SHARE, but also takes the checksums; fails without reflinks */
+	COPY_LINK,           /* links those files of the directory `name` from older copies whose IDs are the payload */
+	COPY_RESUME,         /* takes over the older copies' unfinished transfers, and marks this copy as unfinished */
 };
 
 /* One request to a copy. */
@@ -63,17 +73,28 @@ struct copy_call {
 	bool may_use_headroom; /* may use the space that is kept for collections; new points and copies may not */
 };
 
+#define OLDER_COPIES_MAX 8 /* more exist only until kedged has erased them */
+
+/* Another directory of the same repository on the same node, with a lower ID. */
+struct older_copy {
+	int fd;
+	uint64_t id;
+};
+
 /* One copy of the repository. A remote copy uses @link; a local copy uses the fields after @link. */
 struct copy {
 	pthread_mutex_t mutex;
 	char node[NAME_BYTES_MAX];
 	struct copy_call opening;
+	uint64_t former;    /* the ID of the node's former copy; 0: none */
 	struct err failure; /* set once the copy is unusable: it could not be opened, or its link broke */
 
 	struct link link; /* link.record is NULL if the copy is on this node */
 	struct repository_location location;
 	struct target directory;
 	int reserve;
+	struct older_copy older[OLDER_COPIES_MAX]; /* opened only for the owner */
+	size_t n_older;
 };
 
 /* [main] Initializes @c for the copy @given; needs root. @fd is the socket to the copy's node, which @c takes over, or
@@ -93,6 +114,29 @@ int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in
 int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e) KEDGE_MUST_CHECK;
 /* Runs REPOSITORY_SERVE: answers the requests on the link from copy_accept(), until that link closes. */
 int serve_run(struct repository *r, struct err *e);
+
+/* ---- reuse.c: fills a new local copy from older ones (B25) ---- */
+
+/* [main] Opens the older copies of the local copy @c below the directory @root; needs root. */
+void reuse_open(struct copy *c, const char *root);
+/* Performs COPY_LINK or COPY_RESUME. The caller has checked that the current owner sent it. */
+int reuse_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
+/* Performs COPY_LIST_LINKED. The list is empty if the node has no such older copy. */
+int reuse_list_linked(struct copy *c, const struct copy_call *call, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- catch_up.c: the owner's side of B25. Functions are [main]. ---- */
+
+/* Has each new copy link those files of @directory that its node has already. */
+int catch_up_link(struct repository *r, const char *directory, struct err *e) KEDGE_MUST_CHECK;
+/* Has each new copy continue the transfers that were interrupted on its node. Call this after linking all files. */
+int catch_up_resume(struct err *e) KEDGE_MUST_CHECK;
+/* Lets kedged erase the new copies, which have no space to be completed. */
+void catch_up_abandon(void);
+/* Replaces @ret by the files of @directory that need no verification, because discarding the former copies does not
+ * give them up. The list is empty unless the request is a MIRROR with `reads_changes`. */
+void catch_up_list_linked(const struct repository *r, const char *directory, struct buf *ret);
+/* Keeps those of @files that are in the listing @others if @is_in_others is true, and otherwise the rest. */
+void catch_up_filter(struct buf *files, const struct buf *others, bool is_in_others);
 
 /* ---- mirror.c: presents all copies as one target. Functions are [main] unless marked otherwise. ---- */
 

@@ -124,6 +124,8 @@ static int apply_change(struct copy *c, const struct copy_call *call, const stru
 {
 	int rc = 0;
 
+	if (call->verb == COPY_LINK || call->verb == COPY_RESUME)
+		return reuse_change(c, call, in, e);
 	if (call->verb >= COPY_SHADOW_PREPARE)
 		return holder_change(c, call, in, e);
 	if (call->verb == COPY_REMOVE)
@@ -174,6 +176,12 @@ static int hash_file(struct copy *c, const char *name, struct buf *ret, struct e
 	return 0;
 }
 
+static bool reads_shadows(uint32_t verb)
+{
+	return verb < COPY_SHADOW_PREPARE || verb == COPY_SHADOW_DIGEST || verb == COPY_SHADOW_HASH ||
+	       verb == COPY_SHADOW_COMPARE;
+}
+
 /* Performs any request on the local copy @c. Readers may write and remove small lock files, but change nothing else. */
 static int perform(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
 {
@@ -200,11 +208,10 @@ static int perform(struct copy *c, const struct copy_call *call, const struct bu
 		return hash_file(c, call->name, ret, e);
 	case COPY_ROOM:
 		return copy_check_room(c, call->length, e);
-	case COPY_SHADOW_DIGEST:
-		return holder_read(c, call, in, ret, e);
+	case COPY_LIST_LINKED:
+		return reuse_list_linked(c, call, ret, e);
 	default:
-		return call->verb >= COPY_SHADOW_PREPARE ? perform_as_owner(c, call, in, e)
-							 : holder_read(c, call, in, ret, e);
+		return reads_shadows(call->verb) ? holder_read(c, call, in, ret, e) : perform_as_owner(c, call, in, e);
 	}
 }
 
@@ -217,6 +224,8 @@ static int open_directory(struct copy *c, const char *root, int reserve, struct 
 	text_fit(c->location.path, sizeof c->location.path, c->opening.name);
 	if (!name_is_valid(c->opening.name))
 		return err_set(e, -EINVAL, "invalid directory name");
+	if (c->opening.generation)
+		reuse_open(c, root);
 	return target_open(&c->directory, &c->location, 0, c->opening.is_new, e);
 }
 
@@ -277,6 +286,7 @@ int copy_open(struct copy *c, const struct repository_copy *given, int fd, const
 	text_fit(c->opening.name, sizeof c->opening.name, given->directory);
 	c->opening.verb = COPY_OPEN;
 	c->opening.is_new = given->is_new;
+	c->former = given->former;
 	if (fd >= 0)
 		return link_open(&c->link, fd, &given->keys, e);
 	if (open_directory(c, root, reserve, &c->failure) == 0)

@@ -442,13 +442,29 @@ static bool is_space_query(const struct repository *r)
 	return r->request.operation == REPOSITORY_MIRROR && r->location.copies == 1 && r->request.quota_bytes > 0;
 }
 
+/* Has the new copies, if there are any, take what their nodes have from earlier (B25). */
+static int reuse_older_copies(struct repository *r, struct err *e)
+{
+	bool has_new = false;
+	int rc;
+
+	for (size_t i = 0; i < mirror.n; i++)
+		has_new |= mirror.copies[i].opening.is_new;
+	if (!has_new)
+		return 0;
+	rc = catch_up_link(r, REPOSITORY_SHADOWS, e);
+	for (size_t d = 0; rc == 0 && d < ARRAY_LEN(directories); d++)
+		rc = catch_up_link(r, directories[d], e);
+	return rc < 0 ? rc : catch_up_resume(e);
+}
+
 /* Gives each copy the files that another copy has, except shadows (B14, step 2). Fails before copying anything if a new
  * copy lacks the space for all of its files plus the request's `quota_bytes`. */
-static int equalize(const struct repository *r, struct err *e)
+static int equalize(struct repository *r, struct err *e)
 {
 	uint64_t growth = r->request.quota_bytes;
 	struct listing listings[ARRAY_LEN(directories)] = {0};
-	int rc = 0;
+	int rc = reuse_older_copies(r, e);
 
 	for (size_t d = 0; rc == 0 && d < ARRAY_LEN(directories); d++)
 		rc = listing_read(directories[d], &listings[d], e);
@@ -530,6 +546,8 @@ int copies_prepare(struct repository *r, struct err *e)
 		rc = shadows_prepare(e);
 	if (rc == 0)
 		rc = equalize(r, e);
+	if (rc == -ENOSPC)
+		catch_up_abandon();
 	if (r->request.operation != REPOSITORY_MIRROR)
 		progress.done = progress.total = 0;
 	return rc;
@@ -572,5 +590,7 @@ int mirror_run(struct repository *r, struct err *e)
 
 	if (rc == 0)
 		rc = shadows_equalize(r, e);
+	if (rc == -ENOSPC)
+		catch_up_abandon();
 	return rc == 0 && r->request.read_percent ? repair_copies(r, e) : rc;
 }

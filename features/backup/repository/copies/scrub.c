@@ -52,12 +52,18 @@ static bool is_intact_everywhere(const char *name, const struct target_file *fil
 	return is_intact;
 }
 
-/* Checks each file of @listing, which is in @directory, in every copy, and adds the findings to @damage. */
-static int check_listed(const char *directory, const struct buf *listing, struct copy_damage *damage, struct err *e)
+/* Checks each file of @listing, which is in @directory, in every copy, and adds the findings to @damage. Files that B25
+ * exempts are removed from @listing first. */
+static int check_listed(const struct repository *r, const char *directory, struct buf *listing,
+			struct copy_damage *damage, struct err *e)
 {
 	const struct target_file *files = ITEMS(struct target_file, listing);
+	struct buf linked = {0};
 	int rc = 0;
 
+	catch_up_list_linked(r, directory, &linked);
+	catch_up_filter(listing, &linked, false);
+	buf_free(&linked);
 	for (size_t i = 0; i < COUNT(struct target_file, listing); i++)
 		progress.total += files[i].bytes;
 	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, listing); i++) {
@@ -76,11 +82,11 @@ int copies_check_files(struct repository *r, struct copy_damage *damage, struct 
 	int rc;
 
 	sample_packs(r, &files);
-	rc = check_listed("data", &files, damage, e);
+	rc = check_listed(r, "data", &files, damage, e);
 	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(directories); i++) {
 		rc = target_list(&r->target, directories[i], &files, e);
 		if (rc == 0)
-			rc = check_listed(directories[i], &files, damage, e);
+			rc = check_listed(r, directories[i], &files, damage, e);
 	}
 	buf_free(&files);
 	return rc < 0 ? rc : check_file("config", damage, e);
@@ -89,13 +95,19 @@ int copies_check_files(struct repository *r, struct copy_damage *damage, struct 
 int copies_check_all(struct repository *r, struct copy_damage *damage, struct err *e)
 {
 	struct shadow_checker checker = {.r = r};
-	struct buf disks = {0};
+	struct buf disks = {0}, linked = {0};
 	int rc = shadows_of_points(r, &disks, e);
 
+	catch_up_list_linked(r, REPOSITORY_SHADOWS, &linked);
 	if (rc == 0)
 		rc = copies_check_files(r, damage, e);
 	for (size_t i = 0; rc == 0 && i < COUNT(struct disk, &disks); i++) {
-		rc = shadow_verify(&checker, ITEMS(struct disk, &disks) + i, e);
+		const struct disk *d = ITEMS(struct disk, &disks) + i;
+
+		if (target_find(&linked, &d->shadow))
+			shadow_checker_skip_disk(&checker, d);
+		else
+			rc = shadow_verify(&checker, d, e);
 		damage->lost += rc == -EBADMSG;
 		if (rc == -EBADMSG)
 			rc = 0;
@@ -103,6 +115,7 @@ int copies_check_all(struct repository *r, struct copy_damage *damage, struct er
 	damage->repairable += checker.damaged;
 	shadow_checker_free(&checker);
 	buf_free(&disks);
+	buf_free(&linked);
 	return rc;
 }
 

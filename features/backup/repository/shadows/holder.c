@@ -25,6 +25,28 @@ static int unknown_request(const struct copy_call *call, struct err *e)
 	return err_set(e, -EINVAL, "unknown request %u: upgrade the node", call->verb);
 }
 
+struct id shadow_fallback_base(const struct id *shadow)
+{
+	struct id base = {0};
+
+	memcpy(base.bytes, shadow->bytes, VOLUME_ID_BYTES);
+	return base;
+}
+
+struct target_name shadow_base_name(const struct id *base)
+{
+	const struct id fallback = shadow_fallback_base(base);
+
+	return target_name(id_equal(base, &fallback) ? PARTIAL_SHADOWS : REPOSITORY_SHADOWS, base);
+}
+
+/* Opens the base shadow whose ID is the payload @in, in the copy with the directory @at. */
+static int open_base(int at, const struct buf *in, struct shadow *ret)
+{
+	return in->len == sizeof(struct id) ? shadow_open(at, shadow_base_name(ITEMS(struct id, in)).text, ret)
+					    : -EINVAL;
+}
+
 /* ---- reading ---- */
 
 /* Performs COPY_SHADOW_USAGE: appends to @ret the allocated bytes of the largest shadow of each volume, summed up. */
@@ -111,6 +133,33 @@ static int check_extent(int at, const struct shadow *s, uint64_t offset, const s
 	return rc;
 }
 
+/* Performs COPY_SHADOW_COMPARE for the extent at @offset of @s and of the shadow @base. */
+static void compare_pieces(int at, const struct shadow *s, uint64_t offset, const struct id *base, struct buf *ret)
+{
+	const size_t sectors = SHADOW_PIECE_BYTES / VOLUME_SECTOR_BYTES;
+	bool is_shared[SHADOW_EXTENT_SECTORS] = {0};
+
+	find_shared(at, s, base, offset, is_shared);
+	for (size_t i = 0; i < SHADOW_EXTENT_PIECES; i++)
+		buf_append(ret, &(uint8_t){!memchr(is_shared + i * sectors, false, sectors)}, 1);
+}
+
+/* Performs COPY_SHADOW_HASH. The stored checksums cannot prove that two blocks are equal: a block that ends with its
+ * own CRC, as file system metadata does, always has the same one. */
+static int hash_blocks(const struct shadow *s, const struct copy_call *call, struct buf *ret)
+{
+	struct buf data = {0};
+	int rc = read_shadow(s, call, &data);
+
+	for (size_t at = 0; rc == 0 && at + VOLUME_BLOCK_BYTES <= data.len; at += VOLUME_BLOCK_BYTES) {
+		const struct id hash = id_of(data.data + at, VOLUME_BLOCK_BYTES);
+
+		buf_append(ret, &hash, sizeof hash);
+	}
+	buf_free(&data);
+	return rc;
+}
+
 /* Performs COPY_SHADOW_DIGEST: appends a hash of each requested extent's checksums to @ret, skipping holes in the table
  * of checksums. */
 static int digest_extents(const struct shadow *s, const struct copy_call *call, struct buf *ret)
@@ -149,6 +198,10 @@ int holder_read(struct copy *c, const struct copy_call *call, const struct buf *
 	if (rc == 0) {
 		if (call->verb == COPY_SHADOW_DIGEST)
 			rc = digest_extents(&s, call, ret);
+		else if (call->verb == COPY_SHADOW_HASH)
+			rc = hash_blocks(&s, call, ret);
+		else if (call->verb == COPY_SHADOW_COMPARE && in->len == sizeof(struct id))
+			compare_pieces(c->directory.directory, &s, call->offset, ITEMS(struct id, in), ret);
 		else if (call->verb == COPY_SHADOW_CHECK && call->length == VOLUME_EXTENT_BYTES &&
 			 in->len == sizeof(struct id))
 			rc = check_extent(c->directory.directory, &s, call->offset, ITEMS(struct id, in), ret);
@@ -161,7 +214,7 @@ int holder_read(struct copy *c, const struct copy_call *call, const struct buf *
 
 /* ---- changing ---- */
 
-static int make_directory(int at, const char *name)
+int holder_make_directory(int at, const char *name)
 {
 	if (mkdirat(at, name, DIRECTORY_MODE) < 0 && errno != EEXIST)
 		return -errno;
@@ -180,11 +233,8 @@ static int share_range(int at, int fd, const struct copy_call *call, const struc
 {
 	off_t from = (off_t)call->offset, to = from;
 	struct shadow base;
-	int rc;
+	int rc = open_base(at, in, &base);
 
-	if (in->len != sizeof(struct id))
-		return -EINVAL;
-	rc = shadow_open(at, target_name(REPOSITORY_SHADOWS, ITEMS(struct id, in)).text, &base);
 	if (rc < 0)
 		return rc;
 	errno = ENOSPC;
@@ -193,10 +243,45 @@ static int share_range(int at, int fd, const struct copy_call *call, const struc
 	return rc;
 }
 
+/* Performs COPY_SHADOW_INHERIT: reflinks a range into the partly transferred file @fd from the shadow whose ID is in
+ * @in, and copies its checksums. */
+static int inherit_range(int at, int fd, const struct copy_call *call, const struct buf *in)
+{
+	uint32_t sums[SHADOW_EXTENT_SECTORS];
+	struct shadow base, own = {.fd = fd};
+	struct stat st;
+	int rc;
+
+	if (fstat(fd, &st) < 0)
+		return -errno;
+	own.extents = shadow_extents((uint64_t)st.st_size - sizeof(uint64_t)); /* see save_progress() */
+	if (call->length == 0 || call->offset / VOLUME_EXTENT_BYTES >= own.extents)
+		return -EINVAL;
+	rc = open_base(at, in, &base);
+	if (rc < 0)
+		return rc;
+	rc = shadow_get_sums(&base, call->offset, call->length, sums);
+	if (rc == 0)
+		rc = shadow_share(base.fd, fd, call->offset, call->length);
+	(void)close(base.fd);
+	return rc < 0 ? rc : shadow_put_sums(&own, call->offset, call->length, sums);
+}
+
+/* Prepares the empty file @fd to share blocks with the shadow whose ID is in @in, if there is one. */
+static void match_base(int at, int fd, const struct buf *in)
+{
+	struct shadow base;
+
+	if (open_base(at, in, &base) < 0)
+		return;
+	blocks_match_cow(fd, base.fd);
+	(void)close(base.fd);
+}
+
 /* Moves the completely transferred file @name from PARTIAL_SHADOWS to the directory of shadows, durably. */
 static int publish(int at, const char *name)
 {
-	int rc = make_directory(at, REPOSITORY_SHADOWS);
+	int rc = holder_make_directory(at, REPOSITORY_SHADOWS);
 	int directory = rc < 0 ? -1 : openat(at, REPOSITORY_SHADOWS, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 	if (directory < 0)
@@ -220,13 +305,25 @@ static int save_progress(int at, int fd, const struct copy_call *call)
 	return publish(at, call->name);
 }
 
-/* Opens the shadow file of @call, and performs a write, share or save request on it. A file outside PARTIAL_SHADOWS is
+/* Performs a request other than a write on the partly transferred file @fd. */
+static int change_partial(int at, int fd, const struct copy_call *call, const struct buf *in)
+{
+	if (call->verb == COPY_SHADOW_SHARE)
+		return share_range(at, fd, call, in);
+	if (call->verb == COPY_SHADOW_INHERIT)
+		return inherit_range(at, fd, call, in);
+	if (call->offset == 0)
+		match_base(at, fd, in);
+	return save_progress(at, fd, call);
+}
+
+/* Opens the shadow file of @call, and performs the request on it. A file outside PARTIAL_SHADOWS is
  * being repaired, so it accepts only writes, and each write is synced. */
 static int change_file(int at, const struct copy_call *call, const struct buf *in)
 {
 	bool is_partial = strncmp(call->name, PARTIAL_SHADOWS "/", strlen(PARTIAL_SHADOWS "/")) == 0;
 	bool begins = is_partial && call->verb == COPY_SHADOW_SAVE && call->offset == 0;
-	int rc = begins ? make_directory(at, PARTIAL_SHADOWS) : 0, fd;
+	int rc = begins ? holder_make_directory(at, PARTIAL_SHADOWS) : 0, fd;
 
 	if (rc < 0)
 		return rc;
@@ -237,10 +334,8 @@ static int change_file(int at, const struct copy_call *call, const struct buf *i
 		return -errno;
 	if (call->verb == COPY_SHADOW_WRITE)
 		rc = write_at(fd, in->data, in->len, call->offset);
-	else if (!is_partial)
-		rc = -EINVAL;
 	else
-		rc = call->verb == COPY_SHADOW_SHARE ? share_range(at, fd, call, in) : save_progress(at, fd, call);
+		rc = is_partial ? change_partial(at, fd, call, in) : -EINVAL;
 	(void)close(fd);
 	return rc;
 }
@@ -251,10 +346,10 @@ int holder_change(struct copy *c, const struct copy_call *call, const struct buf
 
 	CHECK(c->opening.generation > 0); /* B14: only an owner changes shadows */
 	progress.activity++;
-	if (call->verb > COPY_SHADOW_SAVE)
+	if (call->verb > COPY_SHADOW_SAVE && call->verb != COPY_SHADOW_INHERIT)
 		return unknown_request(call, e);
 	if (call->verb == COPY_SHADOW_PREPARE)
-		rc = shadow_is_supported(at) ? make_directory(at, REPOSITORY_SHADOWS) : -EOPNOTSUPP;
+		rc = shadow_is_supported(at) ? holder_make_directory(at, REPOSITORY_SHADOWS) : -EOPNOTSUPP;
 	else if (copy_check_room(c, call->verb == COPY_SHADOW_SHARE ? call->length : in->len, e) < 0)
 		return e->code;
 	else

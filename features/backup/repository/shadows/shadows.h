@@ -10,9 +10,10 @@
 #include "features/backup/repository/copies/copies.h"
 #include "volume/volume.h"
 
-#define PARTIAL_SHADOWS    "partial" /* the directory for shadows whose transfer is unfinished */
-#define SHADOW_PIECE_BYTES (1U << 20)
-#define DIGEST_EXTENTS_MAX 1024 /* the most extents that one COPY_SHADOW_DIGEST request covers */
+#define PARTIAL_SHADOWS      "partial" /* the directory for shadows whose transfer is unfinished */
+#define SHADOW_PIECE_BYTES   (1U << 20)
+#define SHADOW_EXTENT_PIECES (VOLUME_EXTENT_BYTES / SHADOW_PIECE_BYTES)
+#define DIGEST_EXTENTS_MAX   1024 /* the most extents that one COPY_SHADOW_DIGEST request covers */
 
 struct device;
 
@@ -24,6 +25,13 @@ int holder_read(struct copy *c, const struct copy_call *call, const struct buf *
 		struct err *e) KEDGE_MUST_CHECK;
 /* Performs a request that creates or changes a shadow. The caller has checked that the current owner sent it. */
 int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
+/* Creates the directory @name for shadows below the directory @at, durably. Returns 0 or a negative errno. */
+int holder_make_directory(int at, const char *name);
+/* Returns the ID of the fallback base for the volume of @shadow. That file is the volume's newest shadow from an older
+ * copy on the same node (B25). It belongs to no restore point, and the next collection deletes it. */
+struct id shadow_fallback_base(const struct id *shadow);
+/* Returns the file name of @base, which is a restore point's shadow or a fallback base. */
+struct target_name shadow_base_name(const struct id *base);
 
 /* ---- reader.c ---- */
 
@@ -125,6 +133,8 @@ struct shadow_checker {
 
 /* Treats the shadows of the restore point @p as verified, so that later checks skip the blocks shared with them. */
 void shadow_checker_skip(struct shadow_checker *k, const struct point *p);
+/* Treats the shadow of the disk @d as verified. */
+void shadow_checker_skip_disk(struct shadow_checker *k, const struct disk *d);
 /* Frees the memory of the checker @k. */
 void shadow_checker_free(struct shadow_checker *k);
 /* Verifies the shadow of the disk @d in every copy: its digest, and the request's `read_percent` of its extents. The

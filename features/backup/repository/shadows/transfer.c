@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Sends shadows to the copies that lack them.
  *
- * A shadow is sent in pieces of 1 MiB to a file in PARTIAL_SHADOWS. Blocks of zeroes are skipped. Blocks that equal
- * those of the volume's previous shadow, the "base", are reflinked from the base at the destination. The destination
- * saves its progress regularly, so an interrupted transfer resumes. */
+ * A shadow is sent in pieces of 1 MiB to a file in PARTIAL_SHADOWS. The destination reflinks whatever equals its
+ * "base": the volume's previous shadow, or else the fallback base from an older copy (B25). If the source has the same
+ * base, it finds the unchanged pieces by their disk addresses, and no node reads them. Other pieces are compared block
+ * by block, by their hashes. Blocks of zeroes are skipped. The destination saves its progress regularly, so an
+ * interrupted transfer resumes. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
@@ -11,19 +13,27 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SAVE_EVERY 16 /* the destination saves its progress after this many extents with data */
+#define SAVE_EVERY   64 /* the destination saves its progress after this many pieces, or runs of unchanged pieces */
+#define PIECE_BLOCKS (SHADOW_PIECE_BYTES / VOLUME_BLOCK_BYTES)
 
 enum block_kind { BLOCK_ZEROES, BLOCK_SHARED, BLOCK_DATA };
 
 struct transfer {
 	struct copy *to;
 	const struct disk *disk;
-	struct shadow_reader source, base;
-	bool may_share; /* the destination has the base shadow, with trusted checksums */
+	struct shadow_reader source, previous;
 	uint32_t extents;
+	unsigned unsaved;  /* counts towards SAVE_EVERY */
 	bool accepts_loss; /* continue even if a sector is lost in all available copies */
-	bool has_base;     /* @base_piece holds the base shadow's data for the current piece */
-	uint8_t piece[SHADOW_PIECE_BYTES], base_piece[SHADOW_PIECE_BYTES];
+
+	struct id base;
+	bool has_base;          /* the destination has the file @base */
+	bool may_inherit;       /* the destination has not refused COPY_SHADOW_INHERIT */
+	struct copy *reference; /* a copy that can compare the shadow with @base; NULL: none */
+
+	uint8_t piece[SHADOW_PIECE_BYTES];
+	bool is_intact; /* no sector of @piece is lost, so @sums are those of its data */
+	bool is_in_base[PIECE_BLOCKS];
 	uint32_t sums[SHADOW_PIECE_BYTES / VOLUME_SECTOR_BYTES];
 };
 
@@ -63,6 +73,7 @@ static int load_piece(struct transfer *t, uint64_t offset, struct err *e)
 	int rc = shadow_fetch(&t->source, offset, sizeof t->piece, t->piece, e);
 	bool is_damaged = rc == -EBADMSG && t->accepts_loss;
 
+	t->is_intact = rc == 0;
 	if (is_damaged)
 		rc = 0;
 	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(t->sums); i++) {
@@ -81,20 +92,41 @@ static enum block_kind kind_at(const struct transfer *t, size_t at)
 {
 	if (memcmp(t->piece + at, zeroes(), VOLUME_BLOCK_BYTES) == 0)
 		return BLOCK_ZEROES;
-	return t->has_base && memcmp(t->piece + at, t->base_piece + at, VOLUME_BLOCK_BYTES) == 0 ? BLOCK_SHARED
-												 : BLOCK_DATA;
+	return t->is_in_base[at / VOLUME_BLOCK_BYTES] ? BLOCK_SHARED : BLOCK_DATA;
 }
 
-/* Reads the base shadow's piece at @offset, and returns true if the new shadow may share its blocks. The destination
- * reflinks from its own file of the base, so that file is verified first. */
-static bool load_base(struct transfer *t, uint64_t offset)
+/* Sends the request @verb for a range of the destination's base, and stores the response in @ret, which may be NULL. */
+static int call_base(const struct transfer *t, enum copy_verb verb, uint64_t offset, uint64_t length, struct buf *ret)
 {
-	struct err ignored;
+	struct copy_call call = {.verb = verb, .offset = offset, .length = length};
 
-	return t->may_share && offset < t->base.disk->bytes &&
-	       send_call(t, shadow_call(COPY_SHADOW_CHECK, t->base.disk, offset, sizeof t->piece), NULL, 0, &ignored) ==
-		       0 &&
-	       shadow_fetch(&t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
+	text_fit(call.name, sizeof call.name, shadow_base_name(&t->base).text);
+	return copy_call(t->to, &call, NULL, ret, &(struct err){0});
+}
+
+/* Fills t->is_in_base for the loaded piece at @offset, and returns true if all its blocks are in the base. */
+static bool compare_blocks(struct transfer *t, uint64_t offset)
+{
+	struct buf hashes = {0};
+	bool is_known = t->has_base && call_base(t, COPY_SHADOW_HASH, offset, sizeof t->piece, &hashes) == 0 &&
+			COUNT(struct id, &hashes) == PIECE_BLOCKS;
+
+	memset(t->is_in_base, 0, sizeof t->is_in_base);
+	for (size_t i = 0; is_known && i < PIECE_BLOCKS; i++) {
+		const struct id hash = id_of(t->piece + i * VOLUME_BLOCK_BYTES, VOLUME_BLOCK_BYTES);
+
+		t->is_in_base[i] = id_equal(&hash, ITEMS(struct id, &hashes) + i);
+	}
+	buf_free(&hashes);
+	return !memchr(t->is_in_base, false, sizeof t->is_in_base);
+}
+
+/* Has the destination take a range and its checksums from the base. Returns false if it cannot. */
+static bool inherit(struct transfer *t, uint64_t offset, uint64_t length)
+{
+	t->may_inherit = t->may_inherit && send_call(t, partial_call(t, COPY_SHADOW_INHERIT, offset, length), &t->base,
+						     sizeof t->base, &(struct err){0}) == 0;
+	return t->may_inherit;
 }
 
 /* Transfers the piece at @offset and its checksums. Consecutive blocks of the same kind take one request. */
@@ -102,7 +134,8 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 {
 	int rc = load_piece(t, offset, e);
 
-	t->has_base = load_base(t, offset);
+	if (rc < 0 || (compare_blocks(t, offset) && t->is_intact && inherit(t, offset, sizeof t->piece)))
+		return rc;
 	for (size_t at = 0, n; rc == 0 && at < sizeof t->piece; at += n) {
 		enum block_kind kind = kind_at(t, at);
 
@@ -110,8 +143,8 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 		while (at + n < sizeof t->piece && kind_at(t, at + n) == kind)
 			n += VOLUME_BLOCK_BYTES;
 		if (kind == BLOCK_SHARED)
-			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), &t->base.disk->shadow,
-				       sizeof(struct id), e);
+			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), &t->base, sizeof t->base,
+				       e);
 		else if (kind == BLOCK_DATA)
 			rc = send_call(t, partial_call(t, COPY_SHADOW_WRITE, offset + at, n), t->piece + at, n, e);
 	}
@@ -119,6 +152,38 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 		return rc;
 	return send_call(t, partial_call(t, COPY_SHADOW_WRITE, shadow_sum_offset(t->extents, offset), 0), t->sums,
 			 sizeof t->sums, e);
+}
+
+/* Sets @ret[i] if piece i of the extent at @offset is known to be as in the base, without reading its data. */
+static void find_unchanged(struct transfer *t, uint64_t offset, uint8_t ret[SHADOW_EXTENT_PIECES])
+{
+	const struct copy_call call = shadow_call(COPY_SHADOW_COMPARE, t->disk, offset, 0);
+	const struct buf base = {.data = t->base.bytes, .len = sizeof t->base};
+	struct buf response = {0};
+
+	if (t->reference && t->may_inherit && copy_call(t->reference, &call, &base, &response, &(struct err){0}) == 0 &&
+	    response.len == SHADOW_EXTENT_PIECES)
+		memcpy(ret, response.data, response.len);
+	buf_free(&response);
+}
+
+/* Transfers the extent at @offset. A run of unchanged pieces takes one request. */
+static int send_extent(struct transfer *t, uint64_t offset, struct err *e)
+{
+	uint8_t is_unchanged[SHADOW_EXTENT_PIECES] = {0};
+	int rc = 0;
+
+	find_unchanged(t, offset, is_unchanged);
+	for (size_t i = 0, n; rc == 0 && i < SHADOW_EXTENT_PIECES; i += n) {
+		for (n = 0; i + n < SHADOW_EXTENT_PIECES && is_unchanged[i + n];)
+			n++;
+		if (n == 0 || !inherit(t, offset + i * SHADOW_PIECE_BYTES, n * SHADOW_PIECE_BYTES)) {
+			n = 1;
+			rc = send_piece(t, offset + i * SHADOW_PIECE_BYTES, e);
+		}
+		t->unsaved++;
+	}
+	return rc;
 }
 
 /* Returns the number of extents that an interrupted transfer has already saved at the destination, or 0. */
@@ -137,54 +202,65 @@ static uint32_t resume_at(const struct transfer *t)
 
 /* Transfers the current shadow to the copy t->to, resuming an earlier transfer. Only saved extents are reported as
  * progress, because kedged repeats a failed run as long as the run reports any. */
-static int send_extents(struct transfer *t, const struct shadow_reader *reader, struct err *e)
+static int send_extents(struct transfer *t, struct err *e)
 {
-	uint32_t saved = resume_at(t), unsaved = 0;
-	int rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, saved, t->extents), NULL, 0, e);
+	uint32_t saved = resume_at(t);
+	int rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, saved, t->extents), &t->base, sizeof t->base, e);
 
 	progress.total += (uint64_t)(t->extents - saved) * VOLUME_EXTENT_BYTES;
 	for (uint32_t extent = saved; rc == 0 && extent < t->extents; extent++) {
-		uint64_t offset = (uint64_t)extent * VOLUME_EXTENT_BYTES, end = offset + VOLUME_EXTENT_BYTES;
+		uint64_t offset = (uint64_t)extent * VOLUME_EXTENT_BYTES;
 
-		unsaved += shadow_reader_has_data(reader, offset);
-		for (; rc == 0 && offset < end && shadow_reader_has_data(reader, offset); offset += sizeof t->piece)
-			rc = send_piece(t, offset, e);
-		if (rc < 0 || (unsaved < SAVE_EVERY && extent + 1 < t->extents))
+		if (shadow_reader_has_data(&t->source, offset))
+			rc = send_extent(t, offset, e);
+		if (rc < 0 || (t->unsaved < SAVE_EVERY && extent + 1 < t->extents))
 			continue;
 		rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, extent + 1, t->extents), NULL, 0, e);
 		progress.done += rc == 0 ? (uint64_t)(extent + 1 - saved) * VOLUME_EXTENT_BYTES : 0;
 		saved = extent + 1;
-		unsaved = 0;
+		t->unsaved = 0;
 	}
 	return rc;
+}
+
+/* Makes copy number @i the destination, and chooses its base. Disk addresses are compared only if the checksums of
+ * all three files involved match their digests (B21), because the destination then takes those of its base unread. */
+static void choose_base(struct transfer *t, size_t i)
+{
+	unsigned references = t->previous.matching & 1U << i ? t->previous.matching & t->source.matching : 0;
+
+	t->to = copies_at(i);
+	t->base = t->previous.holders & 1U << i ? t->previous.disk->shadow : shadow_fallback_base(&t->disk->shadow);
+	t->has_base = call_base(t, COPY_GET, 0, 1, NULL) == 0;
+	t->may_inherit = true;
+	t->reference = references ? copies_at((size_t)__builtin_ctz(references)) : NULL;
 }
 
 /* Sends the shadow of the disk @d to each copy that lacks it. If no copy has the shadow, this records the damage, and
  * fails unless the loss is accepted; a later verification deals with the restore point. */
 static int distribute_shadow(struct transfer *t, const struct disk *d, struct err *e)
 {
-	const struct disk *base = t->disk;
-	struct err ignored;
-	bool has_base;
+	const struct disk *previous = t->disk;
 	int rc;
 
 	t->disk = d;
 	t->extents = volume_extents(d->bytes);
 	if (shadow_holders(d) == (1U << copies_count()) - 1)
 		return 0;
-	has_base = base && memcmp(&base->shadow, &d->shadow, VOLUME_ID_BYTES) == 0 &&
-		   shadow_reader_open(&t->base, base, &ignored) == 0;
+	t->previous = (struct shadow_reader){0};
+	if (previous && memcmp(&previous->shadow, &d->shadow, VOLUME_ID_BYTES) == 0 &&
+	    shadow_reader_open(&t->previous, previous, &(struct err){0}) < 0)
+		t->previous.matching = 0;
 	rc = (t->accepts_loss ? shadow_reader_salvage : shadow_reader_open)(&t->source, d, e);
 	if (rc == -EBADMSG || (rc == 0 && t->source.matching != t->source.holders))
 		copies_note_damage();
-	for (size_t i = 0; rc == 0 && i < copies_count(); i++) {
-		t->to = copies_at(i);
-		t->may_share = has_base && t->base.matching & 1U << i;
-		if (!(t->source.holders & 1U << i))
-			rc = send_extents(t, &t->source, e);
-	}
+	for (size_t i = 0; rc == 0 && i < copies_count(); i++)
+		if (!(t->source.holders & 1U << i)) {
+			choose_base(t, i);
+			rc = send_extents(t, e);
+		}
 	shadow_reader_close(&t->source);
-	shadow_reader_close(&t->base);
+	shadow_reader_close(&t->previous);
 	return rc == -EBADMSG && t->accepts_loss ? 0 : rc;
 }
 

@@ -43,6 +43,11 @@ static struct checked find_base(const struct shadow_checker *k, const struct dis
 	return (struct checked){0};
 }
 
+void shadow_checker_skip_disk(struct shadow_checker *k, const struct disk *d)
+{
+	add_checked(k, d, ~0U);
+}
+
 void shadow_checker_skip(struct shadow_checker *k, const struct point *p)
 {
 	struct manifest manifest;
@@ -50,7 +55,7 @@ void shadow_checker_skip(struct shadow_checker *k, const struct point *p)
 
 	if (p->info.has_shadows && shadows_read_point(k->r, p, &manifest, &ignored) == 0)
 		for (size_t i = 0; i < manifest.n_disks; i++)
-			add_checked(k, &manifest.disks[i], ~0U);
+			shadow_checker_skip_disk(k, &manifest.disks[i]);
 }
 
 void shadow_checker_free(struct shadow_checker *k)

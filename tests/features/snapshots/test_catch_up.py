@@ -1,0 +1,169 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""B25 on two nodes and a witness: a returning node receives what it lacks, and an interrupted transfer continues."""
+import glob
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+import disks
+import first_release
+import harness
+import test_reflinks
+import witnessed
+from test_reflinks import spoil
+from test_snapshots import MIB, noise
+
+SIZE = 48 * MIB
+CHATTER = 2 * MIB  # the log, the listings and the reports of a minute
+SAME_CRC = bytes.fromhex("f176ec0501")  # the polynomial of CRC-32C
+
+
+class Pair(witnessed.Witnessed):
+    def __init__(self, name, kind):
+        self.kind = kind
+        super().__init__(name)
+
+    def form(self):
+        for i in 1, 2:
+            self.own_disk(i, "2G", self.kind)
+        super().form()
+
+
+class Site(test_reflinks.Reflinks):
+    kind = ""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = Pair(cls.__name__, cls.kind)
+        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == first_release.current_level(), 60, "the level")
+
+    def take(self, vm, name):
+        self.run_kedge("snapshot", "create", vm, name)
+        self.assertEqual(self.snapshots(vm)[-1]["reflink"], self.kind == "xfs")
+
+    def begin(self, vm, size=SIZE):
+        """Returns the content of the snapshot `old`, which both nodes have."""
+        content = noise(1, size)
+        self.define(vm, content, (1, 2))
+        self.take(vm, "old")
+        self.addCleanup(self.run_kedge, "backup", "rm", vm, "--target", "builtin", "--yes")
+        self.addCleanup(self.run_kedge, "vm", "erase", vm, "--after", "0", "--yes")
+        return content
+
+    def stop_n2(self):
+        self.c.kill_node(2)
+        self.until(lambda: ("node-down", "n2") in self.alerts(), "n2 is down")
+
+    def received(self):
+        shown = subprocess.check_output(["ip", "-n", self.c.hub, "-j", "-s", "link", "show", "p2"])
+        return json.loads(shown)[0]["stats64"]["tx"]["bytes"]
+
+    def read_by_n1(self):
+        device = os.stat(self.c.node(1).dir + "/volumes").st_dev
+        stat = pathlib.Path("/sys/dev/block/%d:%d/stat" % (os.major(device), os.minor(device))).read_text("ascii")
+        return int(stat.split()[2]) * 512
+
+    def heal(self, vm):
+        """Starts n2, and returns the bytes that it receives until it has one copy, and its replica is in sync."""
+        before, uuid = self.received(), self.uuid(vm)
+        self.c.start(2)
+        self.until(lambda: self.holders(vm) == {1: True, 2: True} and disks.is_whole(self.c, None, vm + ".root")
+                   and len(self.copies(uuid, 2)) == 1, "n2 has caught up")
+        return self.received() - before
+
+    def assert_equal_copies(self, vm):
+        def files(i):
+            root = pathlib.Path(self.copies(self.uuid(vm), i)[0])
+            return {path.relative_to(root): path.read_bytes() for name in ("data", "snapshots", "shadows")
+                    for path in (root / name).rglob("*") if path.is_file()}
+
+        self.assertTrue(files(1) == files(2), "the copies differ")
+        self.check_copy(self.uuid(vm), 2)
+        self.run_kedge("backup", "verify", vm, "--target", "builtin")
+
+    def stored_files(self, vm, i):
+        return self.shadows(vm, i) or [max(self.packs(self.uuid(vm), i), key=os.path.getsize)]
+
+
+class Change(Site):
+    kind = "ext4"
+
+    def test_only_the_change_is_sent_and_read(self):
+        content = self.begin("till")
+        read = self.read_by_n1()
+        self.stop_n2()
+        self.write("till", content, {20 * MIB: noise(2, MIB)})
+        self.take("till", "new")
+        self.assertLess(self.heal("till"), 2 * 1.2 * MIB + CHATTER, "once for the replica, and once for the snapshot")
+        self.assertLess(self.read_by_n1() - read, SIZE // 2)
+        self.assert_equal_copies("till")
+
+
+class Chunks(Site):
+    slow = True
+    kind = "ext4"
+
+    def test_the_common_snapshots_were_deleted(self):
+        content = self.begin("shop")
+        self.stop_n2()
+        content = self.write("shop", content, {
+            20 * MIB: noise(2, MIB), 0: bytes(a ^ b for a, b in zip(content, SAME_CRC, strict=False))})
+        self.take("shop", "new")
+        self.run_kedge("snapshot", "rm", "shop", "old")
+        self.assertLess(self.heal("shop"), 3 * 1.2 * MIB + CHATTER)
+        self.assertEqual(self.names("shop"), ["new"])
+        self.assert_equal_copies("shop")
+        self.assertEqual(glob.glob(self.copies(self.uuid("shop"), 2)[0] + "/partial/*"), [])
+
+    def test_an_interrupted_transfer_continues(self):
+        c, size = self.c, 128 * MIB
+        self.begin("db", size)
+        limit = ["ip", "netns", "exec", c.hub, "tc", "qdisc"]
+        subprocess.run([*limit, *"add dev p2 root tbf rate 80mbit burst 128k limit 256k".split()], check=True)
+        c.kill_node(2)
+        shutil.rmtree(self.copies(self.uuid("db"), 2)[0])
+        before = self.received()
+        c.start(2)
+        self.until(lambda: self.received() - before > 84 * MIB, "most of the new copy has arrived")
+        self.stop_n2()
+        subprocess.run([*limit, *"del dev p2 root".split()], check=True)
+        self.assertLess(self.heal("db"), 1.1 * 64 * MIB + CHATTER)
+        self.assert_equal_copies("db")
+
+    def test_the_former_copy_repairs_the_holder(self):
+        content = self.begin("mail")
+        self.stop_n2()
+        spoil(self.stored_files("mail", 1)[0], MIB)
+        self.take("mail", "new")
+        self.heal("mail")
+        self.until(lambda: self.run_kedge("backup", "verify", "mail", "--target", "builtin"), "the damage is repaired")
+        self.assert_equal_copies("mail")
+        self.run_kedge("vm", "clone", "mail@old", "mail-copy")
+        self.assert_content("mail-copy", content)
+
+    def test_the_former_copy_outlives_a_damaged_replacement(self):
+        content = self.begin("web", 4 * MIB)
+        old_files, former = self.packs(self.uuid("web"), 1), self.copies(self.uuid("web"), 2)[0]
+        self.stop_n2()
+        self.write("web", content, {0: noise(2)})
+        self.take("web", "new")
+        self.run_kedge("snapshot", "rm", "web", "old")
+        self.assertNotIn(self.stored_files("web", 1)[0], old_files)
+        spoil(self.stored_files("web", 1)[0], MIB)
+        self.c.start(2)
+        self.until(lambda: self.run_kedge("snapshot", "adopt", "web", "--accept-data-loss"), "the damage is known")
+        self.assertIn(former, self.copies(self.uuid("web"), 2))
+        self.run_kedge("vm", "clone", "web@old", "web-copy")
+        self.assert_content("web-copy", content)
+
+
+class Shadows(Chunks, Change):
+    slow = True
+    kind = "xfs"
+
+
+if __name__ == "__main__":
+    harness.main()
