@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Recognizes a backup that looks like the work of ransomware. Everything is [any].
+ * Recognizes a backup that looks like the work of ransomware. Any thread may call these functions.
  *
- * A disk's change rate is the compressed size of its new data, in 1/10000 of all its data. The disk's usual rate is the
- * highest of its earlier rates, each of which decays with every backup. An unusual backup puts the earlier points on
- * hold, so that retention does not delete them. */
+ * A disk's change rate is the compressed size of its new data, divided by all its data, times 10000. The disk's usual
+ * rate is the highest of its earlier rates, each of which decays with every backup. An unusual backup puts the earlier
+ * points on hold, so that retention does not delete them. */
 #ifndef KEDGE_FEATURES_BACKUP_ANOMALY_H
 #define KEDGE_FEATURES_BACKUP_ANOMALY_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Checks whether a restored NIC can keep its address in this cluster. Everything is [loop]. */
+ * Checks whether a restored NIC can keep its address in this cluster. All functions run on the event loop. */
 #ifndef KEDGE_BACKUP_CONFLICTS_H
 #define KEDGE_BACKUP_CONFLICTS_H
 

@@ -167,7 +167,8 @@ static void pack_pins(struct hardware_search *q)
 	pack_end(&q->p);
 }
 
-/* Packs the map that becomes changes->own: all available images, devices, nodes and zones. */
+/* Packs a map of the images, devices, nodes and zones that the restored VM can use in this cluster. The caller stores
+ * the map in changes->own. */
 static int find_cb(struct task *t, void *arg)
 {
 	struct hardware_search *q = arg;

@@ -104,9 +104,9 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	senders_place_point(t, &c->place.delta);
 }
 
-/* Finds the disks that this point leaves out. The snapshot before a failover test leaves out none. Below
- * FEATURE_SITE_NOTES, neither does the point of a handover, because this site could still return to a release that does
- * not keep its own skipped disks (S11). */
+/* Finds the disks that this backup leaves out. The snapshot before a failover test includes every disk. So does the
+ * backup of a handover until the cluster has the feature level FEATURE_SITE_NOTES, because this site could still be
+ * downgraded to a release that loses its skipped disks (S11). */
 static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
 {
 	const struct backups_config *config = &t->backups->config;

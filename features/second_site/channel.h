@@ -38,7 +38,7 @@ struct channel *channel_find(const struct backups *b, task_run run, const char *
 int channel_check(struct channel *c) KEDGE_MUST_CHECK;
 /* Has kedge-backup perform @action, an enum repository_action, on the heartbeat with @number. A write sends
  * c->heartbeat, and a read replaces it; both store the heartbeat's number in c->number. Returns the `is_found` of the
- * answer (0 or 1), or an error. */
+ * answer (0 or 1), or a negative error. */
 int channel_step(struct channel *c, uint32_t action, uint64_t number) KEDGE_MUST_CHECK;
 /* Sleeps until the boot time @end, or until *@is_interrupted is not 0. That pointer may be NULL. Returns 0, or
  * -ECANCELED if the task is cancelled. */

@@ -91,7 +91,8 @@ static int commit_reports(struct channel *c)
 	return rc < 0 ? rc : task_call(&c->task, notify_cb, c);
 }
 
-/* Polls for the next heartbeat from the boot time @due on. Returns 1 if it comes in time, 0 if not, or an error.
+/* Polls for the next heartbeat from the boot time @due on. Returns 1 if it comes in time, 0 if not, or a negative
+ * error.
  * @ret_delay is how long after @due the last read was scheduled. */
 static int await_next(struct channel *c, usec_t due, usec_t period, usec_t *ret_delay)
 {
@@ -115,7 +116,7 @@ static usec_t period_of(const struct channel *c)
 }
 
 /* Reads and commits consecutive heartbeats, and adjusts the time of the reads. Returns 1 when a heartbeat fails to
- * appear, or an error. */
+ * appear, or a negative error. */
 static int follow_series(struct channel *c)
 {
 	usec_t due = clock_boottime(), shift_max = USEC_INFINITY, delay = 0;
@@ -133,7 +134,7 @@ static int follow_series(struct channel *c)
 }
 
 /* Lists the target for the newest heartbeat. If that is new, commits it and reads its successors. Returns 1 in that
- * case, 0 if there is no new heartbeat, or an error. */
+ * case, 0 if there is no new heartbeat, or a negative error. */
 static int read_series(struct channel *c)
 {
 	usec_t known = c->heartbeat.header.sent;

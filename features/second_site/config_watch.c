@@ -148,7 +148,7 @@ static int record_run_cb(struct task *t, void *arg)
 }
 
 /* Reads the configuration backup @point, and updates the plan's selected members and copied objects from it. A
- * configuration from below FEATURE_SITE_NOTES is ignored. */
+ * configuration written before FEATURE_SITE_NOTES is ignored. */
 static int read_configuration(struct config_watch *c, const struct repository_point *point, struct object_sync *carry)
 {
 	struct rebuild *r = &carry->rebuild;

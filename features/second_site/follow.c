@@ -183,7 +183,7 @@ static int apply_next(struct follower *f)
 
 /* Reads the head, which names the sender's current chain. Switches to that chain if it is later and begins at the
  * standby's backup: its first delta applies to any state since that backup (D3). Returns 1 if there is a head, 0 if
- * not, or an error. */
+ * not, or a negative error. */
 static int read_head(struct follower *f)
 {
 	struct repository_step head = {.action = DELTA_GET_HEAD};

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Finds the problems, at this site or the other, that would hinder the failover of a plan's member
- * (docs/internals/sites.md, H4). Everything is [loop], and the results are complete only on the leader. */
+ * (docs/internals/sites.md, H4). All functions run on the event loop, and the results are complete only on the leader.
+ */
 #ifndef KEDGE_BACKUP_SITE_HEALTH_H
 #define KEDGE_BACKUP_SITE_HEALTH_H
 

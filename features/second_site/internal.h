@@ -28,7 +28,7 @@ struct standby_sync {
 	struct site_view view;         /* view.row is the row as last read or committed */
 	struct site_vm row;            /* the row to commit next */
 	node_id_t primary;             /* the primary of all disks; 0: there is no common one */
-	char at[DIGEST_BYTES_MAX];     /* the job's --at selector, or ""; it replaces @newest (S8) */
+	char at[DIGEST_BYTES_MAX];     /* the job's --at, which selects an earlier backup (S8), or "" */
 	bool is_patient;               /* -EAGAIN is still retried, so waiting for another standby is possible */
 	char leftover[VOLUME_NAME_ID]; /* the volume's ID if a standby VM has detached it (S10), or "" */
 	char configured[UUID_BYTES];   /* the member's UUID in the other site's configuration, or "" */

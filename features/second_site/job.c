@@ -130,7 +130,8 @@ static bool is_standby(const struct move *m)
 
 /* ---- changing rows and requesting sync passes ---- */
 
-/* Fills in the member's new row, and appends other commands to @ret. Returns 0, 1 to skip the change, or an error. */
+/* Fills in the member's new row, and appends other commands to @ret. Returns 0, 1 to skip the change, or a negative
+ * error. */
 typedef int (*change_fn)(struct move *m, struct command_site_put *put, struct buf *ret);
 
 /* Commits the change that @decide prepares for the current member. After a conflict, it reloads and tries again. */

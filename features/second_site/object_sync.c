@@ -80,7 +80,7 @@ static bool may_overwrite(const struct object_sync *c, const struct rebuild_item
 
 	if (note->flags & NOTE_EDITED || site_has_other_peer(config->store, note->plan, c->plan->peer))
 		return false;
-	if (survey_is_kind(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* it would replace running VMs */
+	if (survey_is_kind(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* a new spec replaces VMs */
 		return false;
 	if (!unpack_key(item->object, "is_copy") || survey_is_kind(item, "network") ||
 	    survey_is_kind(item, PROJECT_KIND))

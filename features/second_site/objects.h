@@ -97,7 +97,7 @@ void names_aside(const char *name, const char *id, char *ret, size_t size);
  * its name and the task gets a warning. */
 int names_follow(struct task *t) KEDGE_MUST_CHECK;
 /* If the VM with @uuid is a standby that is in no plan, renames it to @name and returns 1. Returns 0 if there is no
- * such standby, or an error. */
+ * such standby. Errors are negative. */
 int names_claim(struct task *t, const char *uuid, const char *name) KEDGE_MUST_CHECK;
 
 /* ---- nics.c ---- */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The interface of the second site (docs/internals/sites.md) for the API and the backup code. Everything is [loop]. */
+ * The interface of the second site (docs/internals/sites.md) for the API and the backup code. All functions run on the
+ * event loop. */
 #ifndef KEDGE_BACKUP_SITE_SITE_H
 #define KEDGE_BACKUP_SITE_SITE_H
 

@@ -162,8 +162,8 @@ static enum site_state state_of(const struct site_view *v)
 	return v->row.seen[0] && v->row.seen_term >= v->row.term ? SITE_IS_IN_CONFLICT : SITE_IS_ACTIVE;
 }
 
-/* Resets @row to an active member with term 0, unless the row belongs to @uuid. A VM or volume that no plan has created
- * is this site's own. */
+/* Resets @row to an active member with term 0, unless the row belongs to @uuid. A VM or volume without a row of its own
+ * was created at this site, and is therefore active here. */
 static void reset_foreign_row(const char *uuid, struct site_vm *row)
 {
 	struct site_vm own = {.version = row->version,

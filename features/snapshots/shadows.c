@@ -61,8 +61,8 @@ static int places_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* A shadow is not encrypted with the repository's password. A repository with a secret password therefore gets shadows
- * only if all disks are encrypted volumes. */
+/* A shadow is stored as the volume is, without the repository's encryption. With encryption at rest, shadows are
+ * therefore used only if all disks are encrypted volumes. */
 void builtin_shadow_places(struct task *t, const struct repository_ready *ready, char ret[ENGINE_PLACES_BYTES])
 {
 	struct places places = {0};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Declares the API methods and the alerts of backups. Everything is [loop].
+ * Declares the API methods and the alerts of backups. All functions run on the event loop.
  *
  * A "point" is a restore point: one backup or snapshot. A "subject" is what is backed up: a VM, a volume, an image or
  * the cluster's configuration. A "duty" is a subject and a target that a backup policy connects. A "row" is the store's

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Finds the project that owns a backup or its alert. The VM's name is not enough: backups outlive their VM, and another
- * project may reuse the name. Everything is [loop]. */
+ * project may reuse the name. All functions run on the event loop. */
 #ifndef KEDGE_FEATURES_BACKUP_API_OWNERSHIP_H
 #define KEDGE_FEATURES_BACKUP_API_OWNERSHIP_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Lists the disks that backups leave out, because they have `backup: false`. Both kedged and the CLI use this.
- * Everything is [any]. */
+ * Any thread may call these functions. */
 #ifndef KEDGE_BACKUP_KINDS_SKIPPED_DISKS_H
 #define KEDGE_BACKUP_KINDS_SKIPPED_DISKS_H
 

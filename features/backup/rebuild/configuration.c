@@ -43,8 +43,9 @@ static void begin_object(struct store *store, const struct resource_key *key, st
 		pack_kv_str(p, "project", project);
 }
 
-/* Packs `directories`: for each target that stores the backups of a renamed VM or volume under a former name, that
- * name. If a volume was renamed below FEATURE_VOLUME_NAMES, its repository's row may still have the former name. */
+/* Packs the map `directories`, from a target to the former name under which it stores the backups of a renamed VM or
+ * volume. A volume that was renamed before the cluster had FEATURE_VOLUME_NAMES may have that name only in its
+ * repository's row. */
 static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX], size_t n, const char *name,
 			     const char *uuid, struct pack *p)
 {

@@ -182,7 +182,8 @@ int merge_definition(struct task *t, const struct opened_point *configuration, s
 			pack_vm(&m);
 		unpack_free(&u);
 	}
-	/* The point may be a VM's. Its list of skipped disks would then be about other disks than this volume. */
+	/* A volume may be restored from a VM's backup. That backup's list of skipped disks numbers the VM's disks, and
+	 * does not apply to the volume. */
 	if (is_volume && point->show.n_points > 0)
 		point->show.points[0].skipped.set = 0;
 	return merge_replace(t, &encoded, point);

@@ -84,7 +84,7 @@ static void forget(struct collection *c, const bool *keeps)
 }
 
 /* Marks the blobs of all points that @keeps selects. A damaged point is an error, unless the request accepts the loss:
- * its entry in @keeps is then cleared. Returns the number of such points, or an error. */
+ * its entry in @keeps is then cleared. Returns the number of such points, or a negative error. */
 static int mark_points(struct collection *c, bool *keeps, struct err *e)
 {
 	struct repository *r = c->r;

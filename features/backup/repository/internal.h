@@ -328,7 +328,8 @@ int show_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int verify_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Opens and loads the repository, and fails unless every restore point has all its blobs. Reads no disk data. */
 int repository_check_points(struct repository *r, struct err *e);
-/* Returns the number of restore points that are missing or incomplete, or an error. The repository must be loaded. */
+/* Returns the number of restore points that are missing or incomplete, or a negative error. The repository must be
+ * loaded. */
 int repository_count_incomplete(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

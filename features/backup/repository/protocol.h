@@ -117,8 +117,8 @@ struct repository_request {
 	 * RESTORE: of the shadows, before `ready` is sent. MIRROR: 100 repairs all copies. */
 	uint32_t read_percent;
 	uint64_t bytes_per_sec; /* bandwidth limit to and from the target; 0: unlimited */
-	/* BACKUP: the size limit of the repository, or 0 for none. MIRROR: the space that a new copy must have left for
-	 * growth. */
+	/* BACKUP: the size limit of the repository, or 0 for none. MIRROR: the bytes that must still be free once a new
+	 * copy is complete. */
 	uint64_t quota_bytes;
 	uint64_t repack_bytes; /* COLLECT: the most bytes that one run rewrites; 0: 1 GiB */
 	uint32_t patience_sec; /* how long to wait for a target that stalls or asks for a retry; 0: 60 s */

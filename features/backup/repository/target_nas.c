@@ -346,8 +346,8 @@ static int get_file(struct target *t, const char *name, uint64_t offset, size_t 
 
 /* ---- directories ---- */
 
-/* Returns 1 if the directory @path has a file within @depth levels, 0 if not, or an error. With @removes, also deletes
- * the empty subdirectories. */
+/* Returns 1 if the directory @path has a file within @depth levels, 0 if not, or a negative error. With @removes, also
+ * deletes the empty subdirectories. */
 static int has_files(const struct attempt *a, const char *path, unsigned depth, bool removes)
 {
 	struct buf entries = {0};

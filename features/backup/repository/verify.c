@@ -141,7 +141,7 @@ static int check_packs(struct repository *r, const struct buf *packs, struct err
 }
 
 /* Checks that each restore point has all its blobs, and sends the point to the supervisor. With @checker, also reads
- * the shadows. Returns the number of damaged or missing points, or an error. */
+ * the shadows. Returns the number of damaged or missing points, or a negative error. */
 static int64_t check_points(struct repository *r, struct shadow_checker *checker, struct err *e)
 {
 	int64_t lost = (int64_t)state_count(&r->state) - (r->state.snapshot.len > 0), damaged = 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reports the lag of standbys in API results and alerts. Everything is [loop]. */
+ * Reports the lag of standbys in API results and alerts. All functions run on the event loop. */
 #ifndef KEDGE_BACKUP_API_SITE_LAG_H
 #define KEDGE_BACKUP_API_SITE_LAG_H
 

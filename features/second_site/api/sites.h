@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The methods and alerts of recovery plans. Everything is [loop]. */
+ * The methods and alerts of recovery plans. All functions run on the event loop. */
 #ifndef KEDGE_API_SITES_H
 #define KEDGE_API_SITES_H
 

@@ -366,8 +366,8 @@ static int try_step(const struct args *args, const char *method, struct buf *eff
 	return rc;
 }
 
-/* Adds the effects that a dry run in the cluster cannot show: those of the failover after this site's own handover, and
- * those that depend on the omitted sync. */
+/* Adds two kinds of effects that the cluster's dry run cannot show: what the failover does after this site's own
+ * handover, and what depends on the synchronization, which a dry run skips. */
 static int add_later_effects(const struct args *args, bool is_failback, bool gives_way, struct buf *effects,
 			     struct err *e)
 {

@@ -46,7 +46,7 @@ enum copy_verb {
 	COPY_SHADOW_PREPARE, /* creates the directory for the engine's shadows; fails without reflinks */
 	COPY_SHADOW_WRITE,   /* writes the payload at `offset` in the shadow file */
 	COPY_SHADOW_SHARE,   /* reflinks the range from the shadow whose ID is the payload */
-	COPY_SHADOW_SAVE,    /* records that `offset` of the `length` extents of a transfer are complete */
+	COPY_SHADOW_SAVE,    /* saves progress; `offset` counts the complete extents, `length` all */
 	/* These requests change nothing, so readers may send them too. */
 	COPY_SHADOW_DIGEST, /* hashes the checksums of `length` extents, from extent `offset` (B21) */
 	COPY_HASH,          /* returns the SHA-256 of the file `name` */

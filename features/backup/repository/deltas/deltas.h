@@ -3,7 +3,7 @@
  * sectors that were written between two marks, and a "chain" is a sequence of deltas that begins at a backup.
  *
  * kedge-backup reads and writes the objects on the target and the disks, one step at a time. kedged decides on the
- * steps (features/second_site/deltas.h). Everything is [main]. */
+ * steps (features/second_site/deltas.h). All functions run on the main thread. */
 #ifndef KEDGE_REPOSITORY_DELTAS_DELTAS_H
 #define KEDGE_REPOSITORY_DELTAS_DELTAS_H
 

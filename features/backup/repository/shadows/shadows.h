@@ -3,7 +3,7 @@
  * sector checksums of one disk in a snapshot. It is created as a reflink of the volume, and is stored in each copy of a
  * built-in repository. The restore point records a digest of the checksums (B21).
  *
- * Everything is [main]. -EBADMSG means that a shadow is missing or damaged. */
+ * All functions run on the main thread. -EBADMSG means that a shadow is missing or damaged. */
 #ifndef KEDGE_FEATURES_BACKUP_REPOSITORY_SHADOWS_SHADOWS_H
 #define KEDGE_FEATURES_BACKUP_REPOSITORY_SHADOWS_SHADOWS_H
 

@@ -10,7 +10,8 @@
 #include <errno.h>
 #include <string.h>
 
-/* A shadow that was verified: it is intact in the bitmap @copies, except in the checker's `bad_extents`. */
+/* A shadow that was verified. @copies has a bit for each copy in which the shadow is intact, apart from the checker's
+ * `bad_extents`. */
 struct checked {
 	struct id shadow;
 	unsigned copies;
