@@ -224,7 +224,8 @@ static int send_extents(struct transfer *t, struct err *e)
 }
 
 /* Makes copy number @i the destination, and chooses its base. Disk addresses are compared only if the checksums of
- * all three files involved match their digests (B21), because the destination then takes those of its base unread. */
+ * all three files involved match their digests (B21), because the destination then takes those of its base unread.
+ * A listed copy that has lost a shadow may have other damage, so its base is always read. */
 static void choose_base(struct transfer *t, size_t i)
 {
 	unsigned references = t->previous.matching & 1U << i ? t->previous.matching & t->source.matching : 0;
@@ -233,7 +234,7 @@ static void choose_base(struct transfer *t, size_t i)
 	t->base = t->previous.holders & 1U << i ? t->previous.disk->shadow : shadow_fallback_base(&t->disk->shadow);
 	t->has_base = call_base(t, COPY_GET, 0, 1, NULL) == 0;
 	t->may_inherit = true;
-	t->reference = references ? copies_at((size_t)__builtin_ctz(references)) : NULL;
+	t->reference = references && t->to->opening.is_new ? copies_at((size_t)__builtin_ctz(references)) : NULL;
 }
 
 /* Sends the shadow of the disk @d to each copy that lacks it. If no copy has the shadow, this records the damage, and
