@@ -96,6 +96,7 @@ struct task {
 	struct backup_rules rules;
 	struct builtin_task builtin;
 	bool is_target_full;
+	bool lacks_lookup;            /* the backup has not updated its lookup files (B24) */
 	bool is_writer;               /* the task may claim ownership of its repository */
 	_Atomic bool is_streaming;    /* a standby's task that only waits for deltas and applies them */
 	_Atomic bool is_copying;      /* an instant restore that is also copying in the background */

@@ -502,6 +502,9 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 	memcpy(t->taken, op.result.point, sizeof t->taken);
 	t->lost_bytes = op.result.lost_bytes;
 	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
+	t->lacks_lookup = op.result.lookup_error[0] != '\0';
+	if (t->lacks_lookup)
+		task_warn(t, "an instant restore will start slowly: %s", op.result.lookup_error);
 	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
 		rc = task_call(t, explain_cb, &c);
 	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
@@ -512,11 +515,10 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 static void note_success(struct task *t)
 {
 	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0, cannot_start = skipped_mounts_warn(t);
+	bool is_at_risk = is_unlocked || cannot_start || t->lacks_lookup || t->rules.freeze || t->rules.lacks_zone;
 
 	if (!t->control.cancel)
-		repository_note(t, BACKUP_SUCCEEDED,
-				is_unlocked || cannot_start || t->rules.freeze || t->rules.lacks_zone ? t->warning
-												      : "");
+		repository_note(t, BACKUP_SUCCEEDED, is_at_risk ? t->warning : "");
 }
 
 /* Repairs the repository if necessary, takes the point, and records the outcome. Falls back to a full backup if the

@@ -53,7 +53,7 @@ MESSAGES = {
     "answer": dict(committed=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
                    is_untouched=False, lost_bytes=0, has_damage=False, slices=0, total_bytes=0, free_bytes=0,
-                   recycle_bin="", is_bin_unproven=False),
+                   recycle_bin="", is_bin_unproven=False, lookup_error=""),
 }
 
 

@@ -26,11 +26,11 @@ class Lookup(supervisor.Case):
         self.vda, self.backups = self.disk(), 0
         self.back_up()
 
-    def back_up(self, wants_lookup: bool = True, **options: Any) -> None:
+    def back_up(self, wants_lookup: bool = True, **options: Any) -> Any:
         self.backups += 1
         self.vda.write(self.backups * CHUNK, noise(self.backups, CHUNK))
-        self.repository.backup({"vda": self.vda}, files={"number": b"%d" % self.backups}, wants_lookup=wants_lookup,
-                               **options)
+        return self.repository.backup({"vda": self.vda}, files={"number": b"%d" % self.backups},
+                                      wants_lookup=wants_lookup, **options)
 
     def needs_index(self, cache: str = "") -> bool:
         """Reads the newest point, by default without a cache."""
@@ -66,7 +66,10 @@ class Lookup(supervisor.Case):
             large.write(chunk * CHUNK, b"%d" % chunk)
         r.backup({"vda": large}, is_full=True, wants_lookup=True)
         (first,) = r.files("lookup")
+        seen: list[str] = []
+        self.store.hook = lambda method, name: seen.extend([method] * ("/lookup" in name))
         self.back_up(is_full=True)
+        self.assertEqual(seen, ["LIST", "PUT"])
         (second,) = set(r.files("lookup")) - {first}
         self.assertGreater(os.path.getsize(first), 3 * os.path.getsize(second))
         self.assertFalse(self.needs_index())
@@ -86,6 +89,31 @@ class Lookup(supervisor.Case):
         r.restic("prune", "--max-unused", "0", "--repack-uncompressed")
         self.needs_index()
 
+    def test_a_collection_replaces_a_file_whose_packs_are_gone(self) -> None:
+        r, large = self.repository, supervisor.Disk(self.scratch, 2000 * CHUNK)
+        for chunk in range(2000):
+            large.write(chunk * CHUNK, b"%d" % chunk)
+        r.backup({"vda": large}, is_full=True, wants_lookup=True)
+        (first,) = r.files("lookup")
+        self.back_up(is_full=True)
+        r.run("collect", last=1, wants_lookup=True)
+        self.assertNotIn(first, r.files("lookup"))
+        self.assertFalse(self.needs_index())
+
+    def test_stock_restic_ignores_them(self) -> None:
+        r = self.repository
+        self.back_up()
+        files = r.files("lookup")
+        r.restic("forget", "--keep-last", "1", "--group-by", "")
+        r.restic("prune", "--max-unused", "0")
+        r.restic("check", "--read-data")
+        r.restic("restore", "latest", "--target", self.scratch + "/restored")
+        self.assertEqual(b"".join(pathlib.Path(path).read_bytes() for path in
+                                  supervisor.files_below(self.scratch + "/restored/disks/vda")), self.vda.content)
+        self.assertEqual(r.files("lookup"), files)
+        self.back_up()
+        self.assertFalse(self.needs_index())
+
     def test_damaged_files(self) -> None:
         r = self.repository
         for name, damage in {"bucket": lambda b: bytes(100) + b[100:], "packs": lambda b: b[:-100] + bytes(100),
@@ -104,9 +132,9 @@ class Lookup(supervisor.Case):
         def refuse(method: str, name: str) -> None:
             if "/lookup" in name and method in refused:
                 raise stores.Response(403, code="AccessDenied")
-        for refused in ("PUT",), ("GET",), ("LIST",):
+        for refused in ("PUT",), ("GET",), ("LIST",), ("DELETE",), ():
             self.store.hook = refuse
-            self.back_up()
+            self.assertEqual(bool(self.back_up().lookup_error), refused not in (("GET",), ()), refused)
             self.repository.run("show", wants_lookup=True, cache=tempfile.mkdtemp(dir=self.scratch))
 
 

@@ -51,7 +51,8 @@ const struct alert_type backup_alerts[] = {
 		.code = "backup-at-risk", .severity = ALERT_WARNING,
 		.cause = "The last verification or drill of the VM's backups failed or is two days overdue, "
 			 "the drill took longer than its `goal`, the freeze "
-			 "that its policy requires failed, the Object Lock could not be extended, or a volume "
+			 "that its policy requires failed, the Object Lock could not be extended, the lookup "
+			 "files for an instant restore could not be updated, or a volume "
 			 "that is attached to it is in no policy, or not in its recovery plan.",
 		.remedy = "correct the cause, then repeat `kedge backup verify`, `drill` or `run` for the VM",
 		.resolved = "no longer has backups at risk",

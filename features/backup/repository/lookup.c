@@ -202,12 +202,28 @@ bool lookup_may_be_cause(const struct repository *r, int rc)
 	return lookup_is_open(r) && rc < 0 && rc != -EAGAIN;
 }
 
-/* The cache may be days old, and a backup may have replaced the lookup files. So this lists the files again, and marks
- * all cached packs as unusable, until their headers or the index are read again. */
+/* Lists the lookup files again, and returns whether one of them is new. */
+static bool find_new_files(struct repository *r)
+{
+	struct buf before = r->lookups;
+	bool has_new = false;
+
+	r->lookups = (struct buf){0};
+	(void)list_files(r);
+	for (size_t i = 0; i < COUNT(struct target_file, &r->lookups); i++)
+		has_new |= !target_find(&before, &ITEMS(struct target_file, &r->lookups)[i].id);
+	buf_free(&before);
+	return has_new;
+}
+
+/* The cache may be days old, and each backup during a long restore replaces lookup files. So this lists the files
+ * again, and marks all cached packs as unusable, until their headers or the index are read again. */
 int lookup_fall_back(struct repository *r, struct err *e)
 {
+	bool is_first = r->retreats++ == 0;
+
 	CHECK(lookup_is_open(r));
-	if (++r->retreats > 1 || !list_files(r))
+	if (!(find_new_files(r) || is_first) || !lookup_is_open(r))
 		return index_load(r, e);
 	(void)CACHE_RUN(r->cache, "DELETE FROM ranges", "");
 	(void)CACHE_RUN(r->cache, "UPDATE packs SET counts = 0", "");

@@ -62,13 +62,14 @@ int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t
 /* Returns whether the error @rc may only be a result of using lookup files instead of the index. If so, call
  * lookup_fall_back(), and try again. */
 bool lookup_may_be_cause(const struct repository *r, int rc);
-/* Falls back after a failed lookup. The first call lists the lookup files again, and stops trusting the cached packs.
- * The second call loads the index. Blob rows that the caller holds become invalid. */
+/* Falls back after a failed lookup: lists the lookup files again, and stops trusting the cached packs. If an earlier
+ * call has done that with the same files, loads the index. Blob rows that the caller holds become invalid. */
 int lookup_fall_back(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- lookup_files.c: these need the loaded index, and ignore failures, which the next run makes up for ---- */
+/* ---- lookup_files.c: these need the loaded index. They do not fail the operation; the next one catches up ---- */
 
-/* Writes lookup files for the packs that no lookup file covers, and deletes the files that the new files replace. */
+/* Writes lookup files for the packs that no lookup file covers, and deletes the files that the new files replace. A
+ * failure is reported in r->result.lookup_error. */
 void lookup_update(struct repository *r);
 /* Reads all lookup files, and deletes the damaged files. */
 void lookup_verify(struct repository *r);

@@ -2,7 +2,8 @@
  * Writes and deletes lookup files (B24).
  *
  * A new file covers the packs that no other file covers, and absorbs existing files of up to four times its size. So
- * there are only a few files, and the amount that a backup writes is proportional to its new data. */
+ * there are only a few files, and the amount that a backup writes is proportional to its new data. The cache's table
+ * `covered` remembers the packs of each file, so a backup reads only the files that other nodes have written. */
 #include "features/backup/repository/lookup.h"
 
 #include <errno.h>
@@ -13,31 +14,39 @@
 #define GROWTH       4          /* a new file absorbs files of up to this many times its size */
 #define NAME_HASH_AT sizeof(uint32_t)
 
-#define UNCOVERED "SELECT id FROM packs WHERE counts AND name NOT NULL AND id NOT IN (SELECT pack FROM covered)"
+#define UNCOVERED "SELECT id FROM packs WHERE counts AND name NOT NULL AND name NOT IN (SELECT pack FROM covered)"
 
 static uint64_t buckets_for(uint64_t blobs)
 {
 	return (blobs + BUCKET_BLOBS - 1) / BUCKET_BLOBS;
 }
 
-/* Adds the packs on @page to the table `covered`, if they are usable and not covered yet. Returns the number of added
- * packs minus the number of other packs. */
-static int64_t cover_page(struct repository *r, const struct id *file, const struct buf *page)
+/* Records that @file covers the @n @packs, as far as they are usable and not covered yet. A pack without a header ends
+ * the list. Returns the number of recorded packs minus the number of other packs. */
+static int64_t cover_packs(struct repository *r, const struct id *file, const struct lookup_pack *packs, size_t n)
 {
 	int64_t balance = 0;
 
-	for (size_t i = 0; i < LOOKUP_PAGE_PACKS && ITEMS(struct lookup_pack, page)[i].header_length; i++)
+	for (size_t i = 0; i < n && packs[i].header_length; i++)
 		balance += CACHE_RUN(r->cache,
-				     "INSERT OR IGNORE INTO covered SELECT id, ? FROM packs WHERE name = ? AND counts"
+				     "INSERT OR IGNORE INTO covered SELECT name, ? FROM packs WHERE name = ? AND counts"
 				     " RETURNING 1",
-				     "hh", file, &ITEMS(struct lookup_pack, page)[i].name)
+				     "hh", file, &packs[i].name)
 				   ? 1
 				   : -1;
 	return balance;
 }
 
-/* Reads the pack list of the lookup file @file into the table `covered`. -EBADMSG: the file should be replaced, because
- * it is damaged, or most of its packs are gone or covered by another file. */
+/* Returns whether most packs of the lookup file @file are gone. */
+static bool is_mostly_unused(struct repository *r, const struct id *file)
+{
+	return CACHE_RUN(r->cache,
+			 "SELECT sum(iif(counts, 1, -1)) FROM covered LEFT JOIN packs ON name = pack WHERE file = ?",
+			 "h", file) < 0;
+}
+
+/* Reads the pack list of the lookup file @file into the table `covered`, unless it is there. -EBADMSG: the file should
+ * be replaced, because it is damaged, or most of its packs are gone or covered by another file. */
 static int cover_file(struct repository *r, const struct target_file *file, struct err *e)
 {
 	const uint64_t start = (uint64_t)lookup_prefix(&file->id) * LOOKUP_SEALED_BYTES;
@@ -47,23 +56,50 @@ static int cover_file(struct repository *r, const struct target_file *file, stru
 
 	if (start >= file->bytes || file->bytes % LOOKUP_SEALED_BYTES || file->bytes > TARGET_FILE_BYTES_MAX)
 		return -EBADMSG;
+	if (CACHE_RUN(r->cache, "SELECT 1 FROM covered WHERE file = ? LIMIT 1", "h", &file->id))
+		return r->request.operation == REPOSITORY_COLLECT && is_mostly_unused(r, &file->id) ? -EBADMSG : 0;
 	rc = target_get(&r->target, target_name(LOOKUP_DIRECTORY, &file->id).text, start, file->bytes - start, &sealed,
 			e);
 	for (size_t at = 0; rc == 0 && at < sealed.len; at += LOOKUP_SEALED_BYTES) {
 		page.len = 0;
 		rc = key_unseal(&r->key, sealed.data + at, LOOKUP_SEALED_BYTES, &page);
 		if (rc == 0)
-			balance += cover_page(r, &file->id, &page);
+			balance += cover_packs(r, &file->id, ITEMS(struct lookup_pack, &page), LOOKUP_PAGE_PACKS);
 	}
 	buf_free(&sealed);
 	buf_free(&page);
 	return rc == 0 && balance < 0 ? -EBADMSG : rc;
 }
 
+static void uncover(struct repository *r, const struct id *file)
+{
+	(void)CACHE_RUN(r->cache, "DELETE FROM covered WHERE file = ?", "h", file);
+}
+
+/* Creates the table `covered` if necessary, and removes the lookup files from it that are not in the listing @files. */
+static void forget_missing_files(struct repository *r, const struct buf *files)
+{
+	struct buf known = {0};
+
+	(void)CACHE_RUN(r->cache, "CREATE TABLE IF NOT EXISTS covered (pack BLOB PRIMARY KEY, file BLOB) WITHOUT ROWID",
+			"");
+	(void)CACHE_RUN(r->cache, "CREATE INDEX IF NOT EXISTS covered_by_file ON covered (file)", "");
+	for (struct sqlite3_stmt *s = cache_query(r->cache, "SELECT DISTINCT file FROM covered", "");
+	     cache_next(r->cache, s);) {
+		const struct id file = cache_id(s, 0);
+
+		buf_append(&known, &file, sizeof file);
+	}
+	for (size_t i = 0; i < COUNT(struct id, &known); i++)
+		if (!target_find(files, ITEMS(struct id, &known) + i))
+			uncover(r, ITEMS(struct id, &known) + i);
+	buf_free(&known);
+}
+
 /* Schedules the lookup file @file for deletion, and marks its packs as not covered. */
 static void retire(struct repository *r, const struct id *file, struct buf *retired)
 {
-	(void)CACHE_RUN(r->cache, "DELETE FROM covered WHERE file = ?", "h", file);
+	uncover(r, file);
 	buf_append(retired, file, sizeof *file);
 }
 
@@ -170,6 +206,8 @@ static int write_draft(struct repository *r, struct draft *d, struct err *e)
 	name = id_of(content.data, content.len);
 	memcpy(&name, &(uint32_t){htole32(buckets)}, NAME_HASH_AT);
 	rc = target_put(&r->target, target_name(LOOKUP_DIRECTORY, &name).text, &content, e);
+	if (rc == 0)
+		(void)cover_packs(r, &name, ITEMS(struct lookup_pack, &d->packs), COUNT(struct lookup_pack, &d->packs));
 	buf_free(&content);
 	d->entries.len = d->packs.len = 0;
 	return rc;
@@ -204,8 +242,9 @@ void lookup_update(struct repository *r)
 
 	if (!r->request.wants_lookup)
 		return;
-	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE covered (pack INTEGER PRIMARY KEY, file BLOB)", "");
 	rc = target_list(&r->target, LOOKUP_DIRECTORY, &files, &e);
+	if (rc == 0)
+		forget_missing_files(r, &files);
 	if (files.len > 0)
 		qsort(files.data, COUNT(struct target_file, &files), sizeof(struct target_file), compare_sizes);
 	if (rc == 0)
@@ -214,6 +253,9 @@ void lookup_update(struct repository *r)
 		rc = write_files(r, &e);
 	for (size_t i = 0; rc == 0 && i < COUNT(struct id, &retired); i++)
 		rc = target_remove(&r->target, target_name(LOOKUP_DIRECTORY, ITEMS(struct id, &retired) + i).text, &e);
+	if (rc < 0)
+		text_fit(r->result.lookup_error, sizeof r->result.lookup_error, e.text);
+	cache_save(r->cache);
 	buf_free(&files);
 	buf_free(&retired);
 }

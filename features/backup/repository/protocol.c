@@ -80,7 +80,7 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
      F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched), F(U64, lost_bytes),
      F(BOOL, has_damage), F(U32, slices), F(U64, space.total_bytes), F(U64, space.free_bytes),
-     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven));
+     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error));
 #undef T
 
 bool repository_is_cluster(const char *name)

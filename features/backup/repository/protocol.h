@@ -380,6 +380,7 @@ struct repository_result {
 	bool has_damage;     /* a copy is damaged, even if the operation succeeded by using another copy */
 	uint32_t slices;     /* VERIFY: the number of slices read, starting at `first_slice` and wrapping around */
 	struct repository_space space; /* set by PROBE */
+	char lookup_error[200];        /* why the lookup files were not updated, although the operation succeeded */
 };
 
 enum repository_message {
