@@ -2,14 +2,18 @@
  * Decides which restores from a target run now, and which wait for more urgent ones. */
 #include "features/backup/restore_order.h"
 
+#include "store/volumes/fetch.h"
+
 #include <string.h>
 
 #define UNDEFINED   (-2) /* the priority of a job that has not defined its VM yet */
 #define NO_PRIORITY (-1) /* the priority of a volume: it neither waits for VMs nor delays them */
 
-static bool is_restore_from(const struct store_job *job, const char *target)
+/* Returns whether @job is a restore from @target, or an instant rollback whose VM already depends on @target. */
+static bool is_restore_from(const struct backups *b, const struct store_job *job, const char *target)
 {
-	return strcmp(job->kind, BACKUP_JOB_RESTORE) == 0 && backup_job_has_target(job, target);
+	return backup_job_restores(job->kind) && backup_job_has_target(job, target) &&
+	       (strcmp(job->kind, BACKUP_JOB_RESTORE) == 0 || store_job_is_fetching(b->config.store, job->id));
 }
 
 /* Returns the priority of the VM that @job restores, UNDEFINED or NO_PRIORITY. If a disk is still unfilled, sets
@@ -72,7 +76,7 @@ static bool is_outranked(const struct backups *b, const struct store_job *job, i
 		node_id_t node = jobs[i].state == JOB_RUNNING ? jobs[i].node : 0;
 		int64_t other;
 
-		if (!is_restore_from(&jobs[i], target) || !may_delay(b, &jobs[i], job))
+		if (!is_restore_from(b, &jobs[i], target) || !may_delay(b, &jobs[i], job))
 			continue;
 		other = priority_of(b, &jobs[i], &node);
 		if ((other > priority || other == UNDEFINED) && node &&
@@ -90,7 +94,7 @@ bool restore_must_wait(const struct backups *b, const struct store_job *job, con
 	size_t rivals = 0;
 
 	for (const struct task *t = b->tasks; t; t = t->next)
-		if (is_restore_from(&t->job, target) && strcmp(t->job.id, job->id) != 0 &&
+		if (is_restore_from(b, &t->job, target) && strcmp(t->job.id, job->id) != 0 &&
 		    (!t->spec.instant || t->is_copying)) {
 			int64_t other = priority_of(b, &t->job, NULL);
 

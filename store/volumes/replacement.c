@@ -7,6 +7,7 @@
 #include "store/internal.h"
 #include "store/vms/condition.h"
 #include "store/volumes/fetch.h"
+#include "store/volumes/rewinds.h"
 #include "store/volumes/successor.h"
 
 #include <errno.h>
@@ -97,6 +98,8 @@ static void exchange(struct store *s, struct pair *p)
 {
 	exchange_origins(s, p);
 	sql_write(&s->q, "UPDATE restored_copies SET volume=? WHERE volume=?", "ss", p->replacement.id, p->disk.id);
+	/* Postpone the former disk's first backup as a volume, which would compete with the restore for the link. */
+	store_copy_note(s, p->disk.id);
 	sql_write(&s->q, "REPLACE INTO idle VALUES(?,?)", "su", p->disk.id, p->vm.since);
 	sql_write(&s->q, "UPDATE restoring SET vm=?, uuid=?, start=1 WHERE volume=?", "sss", p->vm.spec.name,
 		  p->vm.spec.uuid, p->replacement.id);

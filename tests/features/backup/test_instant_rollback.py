@@ -1,13 +1,19 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """R11: an instant rollback gives a VM new disks, and keeps the former ones."""
+import contextlib
+import os
+import random
 import threading
+import unittest
 from typing import Any
 
 import disks
 import encrypted
 import harness
+import stand_ins
 import test_instant
+import witnessed
 from replicated import run
 from test_instant import MIB, PATIENCE_S, Guest
 
@@ -87,6 +93,7 @@ class Circumstances(Case):
         c, may_continue = self.c, threading.Event()
         self.addCleanup(may_continue.set)
         run(c, "vm", "kill", "till", "--wait")
+        run(c, "vm", "set", "till", "protect=true")  # which the new volumes inherit
         before = {name: v["id"] for name, v in self.volumes().items()}
         for interruption, state in ("job cancel {}", "cancelled"), ("vm start till --wait", "failed"):
             may_continue.clear()
@@ -121,6 +128,94 @@ class Circumstances(Case):
         self.assertTrue(after["till.root"]["encrypted"])
         self.assertIn("protected", self.refused("volume", "rm", former, "--yes"))
         self.assertIn("isolated", self.refused("vm", "rm", "till", "--yes"))
+
+    def test_the_former_disk_can_be_put_back(self) -> None:
+        """As the reference says, for a target that is lost for good."""
+        c = self.c
+        run(c, "vm", "kill", "till", "--wait")
+        self.roll_back()
+        run(c, "vm", "kill", "till", "--wait")
+        run(c, "vm", "set", "till", *(f"disks.{d}.volume=till.{d}-before-{self.job}" for d in ("root", "data")))
+        run(c, "volume", "rm", "till.root", "till.data", "--yes")
+        run(c, "vm", "start", "till", "--wait")
+        self.former.volume = "till.root-before-" + self.job
+        self.former.check_all()
+        c.wait_for(lambda: self.state() not in ("pending", "running"), PATIENCE_S, "the job ends")
+
+    def test_an_earlier_snapshot_of_encrypted_disks_still_fits(self) -> None:
+        c = self.c
+        run(c, "vm", "kill", "till", "--wait")
+        self.addCleanup(encrypted.enable(c).close)
+        run(c, "vm", "encrypt", "till")
+        run(c, "snapshot", "create", "till", "earlier")
+        self.roll_back()
+        self.finish()
+        self.guest.disconnect()
+        run(c, "vm", "kill", "till", "--wait")
+        run(c, "snapshot", "rollback", "till", "earlier")
+        run(c, "vm", "start", "till", "--wait")
+        self.former.check_all()
+
+
+class Site(Case):
+    """After ransomware, all VMs are rolled back at once."""
+    slow = True
+
+    def test_the_urgent_vm_is_completed_first_and_former_disks_are_not_uploaded_at_once(self) -> None:
+        c = self.c
+        run(c, "vm", "set", "till", "ha.priority=500")
+        c.apply(None, stand_ins.text_of(stand_ins.vm("minor")), True, "--wait")
+        minor = Guest(c, "minor.root", b"minor".ljust(4096))
+        self.addCleanup(minor.disconnect)
+        minor.call("write", 0, bytes(minor.expected))
+        minor.disconnect()
+        run(c, "backup", "run", "minor")
+        c.apply(None, "{kind: backup-policy, name: all, target: bucket, interval: 24h, include: [volumes]}")
+        run(c, "vm", "kill", "till", "minor", "--wait", "--yes")
+        self.roll_back()
+        job = c.kedge(None, "snapshot", "rollback", "minor", "latest", "--target", "bucket", "--instant",
+                      "--detach")["id"]
+        c.wait_for(lambda: c.vm(None, "minor")["state"] == "running", PATIENCE_S, "it runs")
+        for offset in range(0, 40 * MIB, 2 * MIB):  # takes longer than the other VM's copy would
+            self.guest.check(offset, 4096)
+        self.assertEqual(c.kedge(None, "job", "show", job)["job"]["state"], "running")
+        self.finish()
+        c.wait_for(lambda: c.kedge(None, "job", "show", job)["job"]["state"] == "succeeded", PATIENCE_S, "it follows")
+        minor.check_all()
+        self.assertEqual({row["vm"] for row in c.kedge(None, "backup", "ls")["backups"] if row["points"]},
+                         {"till", "minor"})
+
+
+class Witnessed(witnessed.Witnessed, stand_ins.Cluster):
+    """Its guests are stand-ins."""
+
+
+class NodeAway(unittest.TestCase):
+    slow = True
+
+    def test_two_nodes_and_a_witness_without_the_primary(self) -> None:
+        c = self.enterContext(contextlib.closing(Witnessed("NodeAway", guests=True)))
+        c.wait_for(c.has_room, PATIENCE_S, "it is ready")
+        os.mkdir(c.root + "/nas")
+        c.apply(1, stand_ins.text_of({"kind": "backup-target", "name": "nas", "type": "directory",
+                                      "path": c.root + "/nas"}, stand_ins.vm("till")), True, "--wait")
+        guest = Guest(c, "till.root", random.Random(1).randbytes(MIB))
+        self.addCleanup(guest.disconnect)
+        guest.call("write", 0, bytes(guest.expected))
+        run(c, "backup", "run", "till")
+        guest.call("write", 0, b"ransom" * 2048)
+        guest.disconnect()
+        run(c, "vm", "kill", "till", "--wait")
+        disks.whole_data(c, "till.root")
+        away = int(disks.volume(c, 1, "till.root")["primary"][1:])
+        c.kill_node(away)
+        c.wait_for(lambda: c.row(3 - away, away)["state"] == "down", PATIENCE_S, "it is down")
+        c.command(3 - away, "snapshot", "rollback", "till", "latest", "--target", "nas", "--instant",
+                  timeout=PATIENCE_S)
+        guest.check_all()
+        c.start(away)
+        self.assertEqual(len(disks.whole_data(c, "till.root")), 2)
+        self.assertTrue(disks.same(disks.whole_data(c, "till.root").values()))
 
 
 if __name__ == "__main__":

@@ -69,6 +69,10 @@ class Smb(unittest.TestCase):
         run(c, "backup", "verify", "till", "--target", "nas")
         run(c, "restore", "till", "--target", "nas", "--as", "copy", "--instant")
         self.read("copy.root", content)
+        self.assertTrue(list(pathlib.Path(nas.directory).glob("**/till.*/lookup/*")))
+        run(c, "vm", "kill", "till", "--wait")
+        run(c, "snapshot", "rollback", "till", "latest", "--target", "nas", "--instant")
+        self.read("till.root", content)
         self.assertNotIn(nas_servers.Samba.PASSWORD.strip().encode(), self.diagnostics())
 
     def diagnostics(self):

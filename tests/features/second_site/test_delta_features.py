@@ -35,6 +35,26 @@ class Vms(Case):
         run(b, "site", "failover", "rewound", *TAKE_OVER, "--at", point)
         self.assertEqual(writer.instant_at(b), clean)
 
+    def test_an_instant_rollback(self) -> None:
+        a, b, writer = self.a, self.b, self.protect("replaced")
+        writer.stop()
+        run(a, "backup", "run", "replaced")
+        point, clean = a.kedge(None, "backup", "ls", "replaced")["points"][-1]["id"], len(writer.acknowledged)
+        with writer.client("root") as root:
+            root.write(0, b"x" * 40 * SECTOR)
+        writer.disconnect()
+        self.pair.await_current("replaced")
+        run(a, "vm", "stop", "replaced", "--wait")
+        run(a, "snapshot", "rollback", "replaced", point, "--target", "bucket", "--instant")
+        self.pair.await_current("replaced")
+        self.assertEqual(writer.instant_at(b), clean)
+        writer.start()
+        a.wait_for(lambda: len(writer.acknowledged) > clean + 5, 30, "the new disks are written")
+        writer.stop()
+        self.pair.await_current("replaced")
+        run(b, "site", "failover", "replaced", *TAKE_OVER)
+        self.assertEqual(writer.instant_at(b), len(writer.acknowledged))
+
 
 class EncryptedVolume(Plans):
     def test_writes_and_discards_arrive(self) -> None:
