@@ -261,6 +261,20 @@ def roll_back(a):
     ledger.undone -= ledger.points[point]
 
 
+@operation(3)
+def roll_back_instantly(a):
+    vm = a.vm()
+    ledger = a.site.ledgers[vm]
+    require(TARGET in ledger.points)
+    a.kedge("vm", "stop", vm, "--wait")
+    ledger.roll_back(TARGET)
+    a.kedge("snapshot", "rollback", vm, "latest", "--target", TARGET, "--instant")
+    ledger.undone -= ledger.points[TARGET]
+    for volume in a.rows("volume"):
+        if volume["name"].startswith(vm + ".") and "-before-" in volume["name"]:
+            a.kedge("volume", "rm", volume["name"])
+
+
 @operation(2)
 def delete_snapshot(a):
     vm = a.vm()

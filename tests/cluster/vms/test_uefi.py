@@ -30,8 +30,7 @@ SECURE_BOOT = "xxd -p " + VARIABLES + "SecureBoot-*"
 LABEL = "dd if=/dev/sr%d bs=2048 skip=16 count=1 iflag=direct 2>/dev/null | head -c 49 | tail -c 9"
 
 
-class Windows(harness.ClusterCase):
-    slow = True
+class Case(harness.ClusterCase):
     step_needs = ("uefi-guest",)
     ids = itertools.count(1)
 
@@ -90,6 +89,34 @@ class Windows(harness.ClusterCase):
     def settle(self):
         self.c.wait_for(lambda: all(disks.is_whole(self.c, None, VM + name) for name in (".root", ".firmware")), 120,
                         "the volumes are in sync")
+
+    def add_target(self):
+        os.mkdir(self.c.root + "/nas")
+        self.c.apply(self.c.leader(), "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % self.c.root)
+
+
+class InstantRollback(Case):
+    slow = True
+
+    def test_the_variables_and_the_tpm_return_with_the_disks(self):
+        self.add_target()
+        self.kedge("vm", "create", VM, "--windows", "--cdrom", "probe", "--disk", "16MiB", "--memory", "512MiB",
+                   "--vcpus", "1", "--timeout", "%ds" % BOOT_S)
+        self.wait_boot(0)
+        self.assertEqual(tpm.code(bytes.fromhex(self.sh("tpm " + tpm.DEFINE.hex()))), 0)
+        self.store("backed-1")
+        self.kedge("backup", "run", VM)
+        self.store("ransom-1")
+        self.kedge("vm", "kill", VM, "--wait")
+        self.kedge("snapshot", "rollback", VM, "latest", "--target", "nas", "--instant")
+        self.wait_boot(1)
+        self.check_stored("backed-1")
+        self.assertNotIn("ransom-1", self.sh("ls " + VARIABLES))
+        self.assertNotIn("name: firmware", self.kedge("get", "vm", VM).stdout)
+
+
+class Windows(Case):
+    slow = True
 
     def install(self):
         done = self.kedge("vm", "create", VM, "--windows", "--cdrom", "installer", "--cdrom", "none", "--disk", "16MiB",
@@ -211,8 +238,7 @@ class Windows(harness.ClusterCase):
         self.c.wait_for(lambda: self.row()["state"] == "stopped", 60, "it stops")
 
     def back_up(self):
-        os.mkdir(self.c.root + "/nas")
-        self.c.apply(self.c.leader(), "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % self.c.root)
+        self.add_target()
         self.settle()
         state = self.state_of(VM)
         self.assertIn(b"target-2", state[:1 << 20])

@@ -468,23 +468,26 @@ class Pause(Case):
 
     def test_a_guest_is_paused_until_the_target_returns(self) -> None:
         c = self.c
-        for devices in self.DEVICES:
-            def refuse(_method: str, name: str, vm: str = devices + "2") -> None:
+        for vm, command in (*((name, f"snapshot rollback {name} latest --target bucket") for name in self.DEVICES),
+                            ("copy", "restore till --as copy")):
+            def refuse(_method: str, name: str, vm: str = vm) -> None:
                 if "/data/" in name and (c.vm(None, vm) or {}).get("want") == "running":
                     raise stores.Response(503)
             self.store.hook = refuse
-            self.job = c.kedge(None, "restore", devices, "--as", devices + "2", "--instant", "--detach")["id"]
-            c.wait_for(lambda vm=devices + "2": self.pauses(vm), PATIENCE_S, "the guest is paused")
+            self.job = c.kedge(None, *command.split(), "--instant", "--detach")["id"]
+            c.wait_for(lambda vm=vm: self.pauses(vm), PATIENCE_S, "the guest is paused")
             self.await_alert("restore-stalled")
-            c.wait_for(lambda vm=devices + "2": "backup target" in c.vm(None, vm)["reason"], PATIENCE_S, "it says why")
-            generation = c.vm(None, devices + "2")["generation"]
-            self.assertNotIn("has booted", c.command(None, "vm", "logs", devices + "2").stdout)
+            c.wait_for(lambda vm=vm: "backup target" in c.vm(None, vm)["reason"], PATIENCE_S, "it says why")
+            generation = c.vm(None, vm)["generation"]
+            self.assertNotIn("has booted", c.command(None, "vm", "logs", vm).stdout)
             self.store.reset()
             c.wait_for(lambda: self.state() == "succeeded", PATIENCE_S, "the restore ends")
-            c.wait_for(lambda vm=devices + "2": "has booted" in c.command(None, "vm", "logs", vm).stdout, PATIENCE_S,
+            self.assertEqual(c.vm(None, vm)["generation"], generation)
+            if vm == "legacy":  # QEMU ends a failed PIO read before it pauses the guest, so the BIOS may give up
+                run(c, "vm", "restart", vm, "--hard")
+            c.wait_for(lambda vm=vm: "has booted" in c.command(None, "vm", "logs", vm).stdout, PATIENCE_S,
                        "it continues")
-            self.assertEqual(c.vm(None, devices + "2")["generation"], generation)
-            run(c, "vm", "kill", devices + "2", "--wait")
+            run(c, "vm", "kill", vm, "--wait")
 
 
 class Outage(Case):
