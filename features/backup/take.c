@@ -464,6 +464,14 @@ static int open_repository(struct operation *op, const char *name)
 	return rc == 0 && row.points > points ? find_snapshot(op->task, name) : rc;
 }
 
+/* Warns if the backup has not updated its lookup files (B24). */
+static void warn_of_lookup(struct task *t, const struct repository_result *result)
+{
+	t->lacks_lookup = result->lookup_error[0] != '\0';
+	if (t->lacks_lookup)
+		task_warn(t, "an instant restore will start slowly: %s", result->lookup_error);
+}
+
 /* Runs kedge-backup once to take a point, incrementally from @base unless that is "". @may_share allows shadows.
  * Returns -ESTALE if @base or the shadows turn out to be unusable. */
 static int take(struct task *t, const char *name, const char *base, bool may_use_shadows)
@@ -502,9 +510,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 	memcpy(t->taken, op.result.point, sizeof t->taken);
 	t->lost_bytes = op.result.lost_bytes;
 	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
-	t->lacks_lookup = op.result.lookup_error[0] != '\0';
-	if (t->lacks_lookup)
-		task_warn(t, "an instant restore will start slowly: %s", op.result.lookup_error);
+	warn_of_lookup(t, &op.result);
 	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
 		rc = task_call(t, explain_cb, &c);
 	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
