@@ -7,18 +7,23 @@ import os
 import pathlib
 import shutil
 import subprocess
+from unittest import mock
 
 import disks
+import encrypted
 import first_release
 import harness
+import reflinks
+import test_previous_release
 import test_reflinks
 import witnessed
-from test_reflinks import spoil
+from test_reflinks import SECTOR, spoil
 from test_snapshots import MIB, noise
 
 SIZE = 48 * MIB
 CHATTER = 2 * MIB  # the log, the listings and the reports of a minute
-SAME_CRC = bytes.fromhex("f176ec0501")  # the polynomial of CRC-32C
+TANG = "10.77.0.253"
+TWINS = [b"35254".ljust(SECTOR), b"90294".ljust(SECTOR)]  # two sectors with the same checksum
 
 
 class Pair(witnessed.Witnessed):
@@ -42,11 +47,11 @@ class Site(test_reflinks.Reflinks):
 
     def take(self, vm, name):
         self.run_kedge("snapshot", "create", vm, name)
-        self.assertEqual(self.snapshots(vm)[-1]["reflink"], self.kind == "xfs")
+        self.assertEqual(self.snapshots(vm)[-1]["reflink"], self.kind != "ext4")
 
     def begin(self, vm, size=SIZE):
         """Returns the content of the snapshot `old`, which both nodes have."""
-        content = noise(1, size)
+        content = TWINS[0] + noise(1, size - SECTOR)
         self.define(vm, content, (1, 2))
         self.take(vm, "old")
         self.addCleanup(self.run_kedge, "backup", "rm", vm, "--target", "builtin", "--yes")
@@ -109,8 +114,7 @@ class Chunks(Site):
     def test_the_common_snapshots_were_deleted(self):
         content = self.begin("shop")
         self.stop_n2()
-        content = self.write("shop", content, {
-            20 * MIB: noise(2, MIB), 0: bytes(a ^ b for a, b in zip(content, SAME_CRC, strict=False))})
+        content = self.write("shop", content, {20 * MIB: noise(2, MIB), 0: TWINS[1]})
         self.take("shop", "new")
         self.run_kedge("snapshot", "rm", "shop", "old")
         self.assertLess(self.heal("shop"), 3 * 1.2 * MIB + CHATTER)
@@ -163,6 +167,119 @@ class Chunks(Site):
 class Shadows(Chunks, Change):
     slow = True
     kind = "xfs"
+
+
+class Btrfs(Site):
+    slow = True
+    kind = "btrfs"
+
+    def assert_n2_alone_has(self, vm, snapshot, content):
+        self.c.kill_node(1)
+        self.addCleanup(self.c.wait_formed)
+        self.addCleanup(self.c.start, 1)
+        self.until(lambda: ("node-down", "n1") in self.alerts(), "n1 is down")
+        self.run_kedge("snapshot", "rollback", vm, snapshot, "--accept-data-loss")
+        with reflinks.root_disk(self.c, vm) as disk:
+            self.assertTrue(b"".join(disk.pread(MIB, at) for at in range(0, len(content), MIB)) == content)
+
+    def test_an_encrypted_disk_grows_and_a_policy_prunes(self):
+        c = self.c
+        port = "kt%d" % os.getpid()
+        harness.ip("link", "add", port, "type", "veth", "peer", "name", "tang", "netns", c.hub)
+        harness.ip("-n", c.hub, "link", "set", "tang", "master", "br0", "up")
+        harness.ip("addr", "add", TANG + "/24", "dev", port)
+        harness.ip("link", "set", port, "up")
+        self.addClassCleanup(encrypted.enable(c, TANG).close)
+        self.until(c.has_room, "the engines are connected")
+        self.create("safe", more=", encrypted: true")
+        self.take("safe", "old")
+        self.stop_n2()
+        self.run_kedge("vm", "set", "safe", "disks.root.size=80MiB")
+        self.until(lambda: os.path.getsize(disks.data(c, 1, "safe.root")) == 80 * MIB, "the disk has grown")
+        content = self.write("safe", noise(1, test_reflinks.DATA).ljust(80 * MIB, b"\0"),
+                             {56 * MIB: noise(2, MIB), 70 * MIB: noise(3, MIB)})
+        self.take("safe", "grown")
+        self.write("safe", content, {0: noise(4, MIB)})
+        c.apply(1, "{kind: backup-policy, name: often, target: builtin, vms: [safe], interval: 3s, keep: {last: 1}}")
+        seen = set()
+
+        def find_pruned():
+            listed = {row["id"] for row in self.snapshots("safe")}
+            seen.update(listed)
+            return seen - listed
+
+        pruned = self.until(find_pruned, "a snapshot is pruned")
+        self.run_kedge("delete", "backup-policy", "often")
+        self.assertLess(self.heal("safe"), 2 * 1.2 * 3 * MIB + CHATTER)
+        self.assertLessEqual(pruned, find_pruned())
+        self.assert_n2_alone_has("safe", "grown", content)
+
+
+class Bases(Site):
+    slow = True
+    kind = "xfs"
+
+    def test_a_deleted_snapshot_is_closer_than_the_common_one(self):
+        content = self.write("shop", self.begin("shop", 16 * MIB), {0: noise(2, 12 * MIB)})
+        self.take("shop", "hourly")
+        reflinks.wait_idle(self.c, 1)
+        self.stop_n2()
+        self.write("shop", content, {MIB: noise(3, MIB)})
+        self.take("shop", "new")
+        self.run_kedge("snapshot", "rm", "shop", "hourly")
+        self.assertLess(self.heal("shop"), 2 * 1.2 * MIB + CHATTER)
+        self.assert_equal_copies("shop")
+
+    def test_a_full_node_frees_its_deleted_snapshots(self):
+        size = 64 * MIB
+        content = self.write("full", self.begin("full", size), {at: noise(at + 2) for at in range(0, size, 4 * MIB)})
+        self.stop_n2()
+        self.take("full", "new")
+        self.run_kedge("snapshot", "rm", "full", "old")
+        margin = shutil.disk_usage(self.c.node(2).dir + "/volumes").total // 16
+        self.fill(2, margin + 64 * MIB + size // 2)  # the headroom, and half of the new snapshot
+        self.heal("full")
+        self.assert_equal_copies("full")
+        self.assertTrue(pathlib.Path(self.shadows("full", 2)[0]).read_bytes().startswith(content))
+
+
+class PreviousRelease(Site):
+    slow = True
+    kind = "xfs"
+    step_needs = ("release-" + first_release.PREVIOUS[:7],)
+    install = test_previous_release.Upgrade.install
+
+    @classmethod
+    def setUpClass(cls):
+        class Old(Pair):
+            def form(self):
+                for node in self.nodes:
+                    node.bin = "%s/bin-%s" % (self.root, node.name)
+                    os.mkdir(node.bin)
+                    first_release.install(node, programs)
+                with mock.patch.object(harness, "BUILD", programs):
+                    super().form()
+
+        programs = first_release.folder(first_release.PREVIOUS)
+        cls.cluster = c = Old(cls.__name__, cls.kind)
+        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 21, 60, "the level")
+
+    def test_a_node_returns_before_and_after_its_upgrade(self):
+        size = 16 * MIB
+        content = self.begin("till", size)
+        self.take("till", "second")
+        self.install(1, harness.BUILD)
+        self.stop_n2()
+        self.take("till", "third")
+        self.assertLess(self.heal("till"), 1.2 * size + CHATTER, "the three snapshots share their blocks")
+        self.assert_equal_copies("till")
+
+        self.stop_n2()
+        self.write("till", content, {0: noise(2, MIB)})
+        self.take("till", "fourth")
+        first_release.install(self.c.node(2), harness.BUILD)
+        self.assertLess(self.heal("till"), 2 * 1.2 * MIB + CHATTER)
+        self.assert_equal_copies("till")
 
 
 if __name__ == "__main__":

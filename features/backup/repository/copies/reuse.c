@@ -146,19 +146,20 @@ static void link_fallback_bases(const struct copy *c, const struct older_copy *o
 	buf_free(&files);
 }
 
-/* Performs COPY_RESUME. The mark moves last, so that kedged erases no older copy before @c has all of its files. */
+/* Performs COPY_RESUME. An older copy loses its mark last, so that kedged does not erase it before @c has its files. A
+ * copy without the mark may have run out of space. Its partial files stay behind, or they would never be freed. */
 static int resume(const struct copy *c)
 {
 	int at = c->directory.directory;
 
-	for (const struct older_copy *older = c->older; older < c->older + c->n_older; older++) {
-		move_partial_shadows(c, older);
-		link_fallback_bases(c, older);
-	}
 	if ((mknodat(at, REPOSITORY_UNFINISHED, S_IFREG | 0644, 0) < 0 && errno != EEXIST) || fsync(at) < 0)
 		return -errno;
-	for (const struct older_copy *older = c->older; older < c->older + c->n_older; older++)
+	for (const struct older_copy *older = c->older; older < c->older + c->n_older; older++) {
+		if (faccessat(older->fd, REPOSITORY_UNFINISHED, F_OK, 0) == 0)
+			move_partial_shadows(c, older);
+		link_fallback_bases(c, older);
 		(void)unlinkat(older->fd, REPOSITORY_UNFINISHED, 0);
+	}
 	return 0;
 }
 

@@ -144,18 +144,24 @@ static void compare_pieces(int at, const struct shadow *s, uint64_t offset, cons
 		buf_append(ret, &(uint8_t){!memchr(is_shared + i * sectors, false, sectors)}, 1);
 }
 
-/* Performs COPY_SHADOW_HASH. The stored checksums cannot prove that two blocks are equal: a block that ends with its
- * own CRC, as file system metadata does, always has the same one. */
+void shadow_hash_blocks(const uint8_t *data, size_t n, struct buf *ret)
+{
+	for (size_t at = 0; at + VOLUME_BLOCK_BYTES <= n; at += VOLUME_BLOCK_BYTES) {
+		const struct id hash = id_of(data + at, VOLUME_BLOCK_BYTES);
+
+		buf_append(ret, &hash, sizeof hash);
+	}
+}
+
+/* Performs COPY_SHADOW_HASH. The stored checksums have only 32 bits, so they cannot prove that two blocks are
+ * equal. */
 static int hash_blocks(const struct shadow *s, const struct copy_call *call, struct buf *ret)
 {
 	struct buf data = {0};
 	int rc = read_shadow(s, call, &data);
 
-	for (size_t at = 0; rc == 0 && at + VOLUME_BLOCK_BYTES <= data.len; at += VOLUME_BLOCK_BYTES) {
-		const struct id hash = id_of(data.data + at, VOLUME_BLOCK_BYTES);
-
-		buf_append(ret, &hash, sizeof hash);
-	}
+	if (rc == 0)
+		shadow_hash_blocks(data.data, data.len, ret);
 	buf_free(&data);
 	return rc;
 }

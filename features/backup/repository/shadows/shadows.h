@@ -27,6 +27,8 @@ int holder_read(struct copy *c, const struct copy_call *call, const struct buf *
 int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
 /* Creates the directory @name for shadows below the directory @at, durably. Returns 0 or a negative errno. */
 int holder_make_directory(int at, const char *name);
+/* Appends the SHA-256 of each block of the @n bytes at @data to @ret. */
+void shadow_hash_blocks(const uint8_t *data, size_t n, struct buf *ret);
 /* Returns the ID of the fallback base for the volume of @shadow. That file is the volume's newest shadow from an older
  * copy on the same node (B25). It belongs to no restore point, and the next collection deletes it. */
 struct id shadow_fallback_base(const struct id *shadow);

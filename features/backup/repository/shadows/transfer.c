@@ -2,9 +2,9 @@
  * Sends shadows to the copies that lack them.
  *
  * A shadow is sent in pieces of 1 MiB to a file in PARTIAL_SHADOWS. The destination reflinks whatever equals its
- * "base": the volume's previous shadow, or else the fallback base from an older copy (B25). If the source has the same
- * base, it finds the unchanged pieces by their disk addresses, and no node reads them. Other pieces are compared block
- * by block, by their hashes. Blocks of zeroes are skipped. The destination saves its progress regularly, so an
+ * "bases": the volume's previous shadow, and the fallback base from an older copy (B25). If the source has the previous
+ * shadow too, it finds the unchanged pieces by their disk addresses, and no node reads them. Other pieces are compared
+ * block by block, by their hashes. Blocks of zeroes are skipped. The destination saves its progress regularly, so an
  * interrupted transfer resumes. */
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -26,13 +26,15 @@ struct transfer {
 	unsigned unsaved;  /* counts towards SAVE_EVERY */
 	bool accepts_loss; /* continue even if a sector is lost in all available copies */
 
-	struct id base;
-	bool has_base;          /* the destination has the file @base */
+	struct id bases[2]; /* those that the destination has: first the previous shadow, then the fallback base */
+	size_t n_bases;
+	bool trusts_previous;   /* the destination has the previous shadow, and its checksums match the digest */
 	bool may_inherit;       /* the destination has not refused COPY_SHADOW_INHERIT */
-	struct copy *reference; /* a copy that can compare the shadow with @base; NULL: none */
+	struct copy *reference; /* a copy that can compare the shadow with the previous one; NULL: none */
 
 	uint8_t piece[SHADOW_PIECE_BYTES];
-	bool is_intact; /* no sector of @piece is lost, so @sums are those of its data */
+	bool is_intact;           /* no sector of @piece is lost, so @sums are those of its data */
+	const struct id *closest; /* the base that has the blocks @is_in_base */
 	bool is_in_base[PIECE_BLOCKS];
 	uint32_t sums[SHADOW_PIECE_BYTES / VOLUME_SECTOR_BYTES];
 };
@@ -95,37 +97,72 @@ static enum block_kind kind_at(const struct transfer *t, size_t at)
 	return t->is_in_base[at / VOLUME_BLOCK_BYTES] ? BLOCK_SHARED : BLOCK_DATA;
 }
 
-/* Sends the request @verb for a range of the destination's base, and stores the response in @ret, which may be NULL. */
-static int call_base(const struct transfer *t, enum copy_verb verb, uint64_t offset, uint64_t length, struct buf *ret)
+/* Sends the request @verb for a range of the destination's file @base, and stores the response in @ret, which may be
+ * NULL. */
+static int call_base(const struct transfer *t, const struct id *base, enum copy_verb verb, uint64_t offset,
+		     uint64_t length, struct buf *ret)
 {
 	struct copy_call call = {.verb = verb, .offset = offset, .length = length};
 
-	text_fit(call.name, sizeof call.name, shadow_base_name(&t->base).text);
+	text_fit(call.name, sizeof call.name, shadow_base_name(base).text);
 	return copy_call(t->to, &call, NULL, ret, &(struct err){0});
 }
 
-/* Fills t->is_in_base for the loaded piece at @offset, and returns true if all its blocks are in the base. */
-static bool compare_blocks(struct transfer *t, uint64_t offset)
+/* Stores the hashes of the blocks of the destination's @base at the piece @offset in @ret, which is empty. A node of an
+ * earlier release only verifies the piece, and the previous shadow is then hashed here. Otherwise, each shadow would
+ * take its full size on that node. */
+static void hash_base(const struct transfer *t, const struct id *base, uint64_t offset, struct buf *ret)
 {
-	struct buf hashes = {0};
-	bool is_known = t->has_base && call_base(t, COPY_SHADOW_HASH, offset, sizeof t->piece, &hashes) == 0 &&
-			COUNT(struct id, &hashes) == PIECE_BLOCKS;
+	int rc = call_base(t, base, COPY_SHADOW_HASH, offset, SHADOW_PIECE_BYTES, ret);
+	uint8_t *piece;
 
-	memset(t->is_in_base, 0, sizeof t->is_in_base);
-	for (size_t i = 0; is_known && i < PIECE_BLOCKS; i++) {
-		const struct id hash = id_of(t->piece + i * VOLUME_BLOCK_BYTES, VOLUME_BLOCK_BYTES);
-
-		t->is_in_base[i] = id_equal(&hash, ITEMS(struct id, &hashes) + i);
-	}
-	buf_free(&hashes);
-	return !memchr(t->is_in_base, false, sizeof t->is_in_base);
+	if (rc < 0)
+		ret->len = 0;
+	if (rc != -EINVAL || !t->trusts_previous || base != &t->bases[0] ||
+	    call_base(t, base, COPY_SHADOW_CHECK, offset, SHADOW_PIECE_BYTES, NULL) < 0)
+		return;
+	piece = xcalloc(1, SHADOW_PIECE_BYTES);
+	if (shadow_fetch(&t->previous, offset, SHADOW_PIECE_BYTES, piece, &(struct err){0}) == 0)
+		shadow_hash_blocks(piece, SHADOW_PIECE_BYTES, ret);
+	free(piece);
 }
 
-/* Has the destination take a range and its checksums from the base. Returns false if it cannot. */
-static bool inherit(struct transfer *t, uint64_t offset, uint64_t length)
+/* Sets t->closest to the base that has the most blocks of the loaded piece at @offset, and fills t->is_in_base. Returns
+ * true if that base has all blocks. */
+static bool compare_blocks(struct transfer *t, uint64_t offset)
 {
-	t->may_inherit = t->may_inherit && send_call(t, partial_call(t, COPY_SHADOW_INHERIT, offset, length), &t->base,
-						     sizeof t->base, &(struct err){0}) == 0;
+	struct buf own = {0}, other = {0};
+	size_t most = 0;
+
+	memset(t->is_in_base, 0, sizeof t->is_in_base);
+	if (t->n_bases > 0)
+		shadow_hash_blocks(t->piece, sizeof t->piece, &own);
+	for (const struct id *base = t->bases; base < t->bases + t->n_bases && most < PIECE_BLOCKS; base++) {
+		bool is_equal[PIECE_BLOCKS] = {0};
+		size_t n = 0;
+
+		other.len = 0;
+		hash_base(t, base, offset, &other);
+		for (size_t i = 0; other.len == own.len && i < PIECE_BLOCKS; i++) {
+			is_equal[i] = id_equal(ITEMS(struct id, &own) + i, ITEMS(struct id, &other) + i);
+			n += is_equal[i];
+		}
+		if (n > most) {
+			most = n;
+			t->closest = base;
+			memcpy(t->is_in_base, is_equal, sizeof is_equal);
+		}
+	}
+	buf_free(&own);
+	buf_free(&other);
+	return most == PIECE_BLOCKS;
+}
+
+/* Has the destination take a range and its checksums from @base. Returns false if it cannot. */
+static bool inherit(struct transfer *t, const struct id *base, uint64_t offset, uint64_t length)
+{
+	t->may_inherit = t->may_inherit && send_call(t, partial_call(t, COPY_SHADOW_INHERIT, offset, length), base,
+						     sizeof *base, &(struct err){0}) == 0;
 	return t->may_inherit;
 }
 
@@ -134,7 +171,7 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 {
 	int rc = load_piece(t, offset, e);
 
-	if (rc < 0 || (compare_blocks(t, offset) && t->is_intact && inherit(t, offset, sizeof t->piece)))
+	if (rc < 0 || (compare_blocks(t, offset) && t->is_intact && inherit(t, t->closest, offset, sizeof t->piece)))
 		return rc;
 	for (size_t at = 0, n; rc == 0 && at < sizeof t->piece; at += n) {
 		enum block_kind kind = kind_at(t, at);
@@ -143,8 +180,8 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 		while (at + n < sizeof t->piece && kind_at(t, at + n) == kind)
 			n += VOLUME_BLOCK_BYTES;
 		if (kind == BLOCK_SHARED)
-			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), &t->base, sizeof t->base,
-				       e);
+			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), t->closest,
+				       sizeof *t->closest, e);
 		else if (kind == BLOCK_DATA)
 			rc = send_call(t, partial_call(t, COPY_SHADOW_WRITE, offset + at, n), t->piece + at, n, e);
 	}
@@ -154,11 +191,11 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 			 sizeof t->sums, e);
 }
 
-/* Sets @ret[i] if piece i of the extent at @offset is known to be as in the base, without reading its data. */
+/* Sets @ret[i] if piece i of the extent at @offset is as in the previous shadow, without reading its data. */
 static void find_unchanged(struct transfer *t, uint64_t offset, uint8_t ret[SHADOW_EXTENT_PIECES])
 {
 	const struct copy_call call = shadow_call(COPY_SHADOW_COMPARE, t->disk, offset, 0);
-	const struct buf base = {.data = t->base.bytes, .len = sizeof t->base};
+	const struct buf base = {.data = t->bases[0].bytes, .len = sizeof(struct id)};
 	struct buf response = {0};
 
 	if (t->reference && t->may_inherit && copy_call(t->reference, &call, &base, &response, &(struct err){0}) == 0 &&
@@ -177,7 +214,7 @@ static int send_extent(struct transfer *t, uint64_t offset, struct err *e)
 	for (size_t i = 0, n; rc == 0 && i < SHADOW_EXTENT_PIECES; i += n) {
 		for (n = 0; i + n < SHADOW_EXTENT_PIECES && is_unchanged[i + n];)
 			n++;
-		if (n == 0 || !inherit(t, offset + i * SHADOW_PIECE_BYTES, n * SHADOW_PIECE_BYTES)) {
+		if (n == 0 || !inherit(t, &t->bases[0], offset + i * SHADOW_PIECE_BYTES, n * SHADOW_PIECE_BYTES)) {
 			n = 1;
 			rc = send_piece(t, offset + i * SHADOW_PIECE_BYTES, e);
 		}
@@ -205,7 +242,8 @@ static uint32_t resume_at(const struct transfer *t)
 static int send_extents(struct transfer *t, struct err *e)
 {
 	uint32_t saved = resume_at(t);
-	int rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, saved, t->extents), &t->base, sizeof t->base, e);
+	int rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, saved, t->extents), t->bases,
+			   t->n_bases ? sizeof(struct id) : 0, e);
 
 	progress.total += (uint64_t)(t->extents - saved) * VOLUME_EXTENT_BYTES;
 	for (uint32_t extent = saved; rc == 0 && extent < t->extents; extent++) {
@@ -223,18 +261,25 @@ static int send_extents(struct transfer *t, struct err *e)
 	return rc;
 }
 
-/* Makes copy number @i the destination, and chooses its base. Disk addresses are compared only if the checksums of
+/* Makes copy number @i the destination, and finds its bases. Disk addresses are compared only if the checksums of
  * all three files involved match their digests (B21), because the destination then takes those of its base unread.
  * A listed copy that has lost a shadow may have other damage, so its base is always read. */
-static void choose_base(struct transfer *t, size_t i)
+static void choose_bases(struct transfer *t, size_t i)
 {
-	unsigned references = t->previous.matching & 1U << i ? t->previous.matching & t->source.matching : 0;
+	const struct id fallback = shadow_fallback_base(&t->disk->shadow);
+	unsigned references = t->previous.matching & t->source.matching;
 
 	t->to = copies_at(i);
-	t->base = t->previous.holders & 1U << i ? t->previous.disk->shadow : shadow_fallback_base(&t->disk->shadow);
-	t->has_base = call_base(t, COPY_GET, 0, 1, NULL) == 0;
+	t->n_bases = 0;
+	if (t->previous.holders & 1U << i)
+		t->bases[t->n_bases++] = t->previous.disk->shadow;
+	if (call_base(t, &fallback, COPY_GET, 0, 1, NULL) == 0)
+		t->bases[t->n_bases++] = fallback;
+	t->trusts_previous = t->previous.matching & 1U << i;
 	t->may_inherit = true;
-	t->reference = references && t->to->opening.is_new ? copies_at((size_t)__builtin_ctz(references)) : NULL;
+	t->reference = t->trusts_previous && references && t->to->opening.is_new
+			       ? copies_at((size_t)__builtin_ctz(references))
+			       : NULL;
 }
 
 /* Sends the shadow of the disk @d to each copy that lacks it. If no copy has the shadow, this records the damage, and
@@ -257,7 +302,7 @@ static int distribute_shadow(struct transfer *t, const struct disk *d, struct er
 		copies_note_damage();
 	for (size_t i = 0; rc == 0 && i < copies_count(); i++)
 		if (!(t->source.holders & 1U << i)) {
-			choose_base(t, i);
+			choose_bases(t, i);
 			rc = send_extents(t, e);
 		}
 	shadow_reader_close(&t->source);
