@@ -393,11 +393,12 @@ def pkg_config_flags():
 
 def functions(tree):
     """(path, line, name, lines, complexity) of every function outside the tests, from pmccabe."""
-    paths = [s.path for s in tree.c if not s.is_test]
-    done = tree.run(["pmccabe", *paths])
+    code = {s.path: s.code.split("\n") for s in tree.c if not s.is_test}
+    done = tree.run(["pmccabe", *code])
     for line in done.stdout.splitlines():
         m = re.match(r"(\d+)\s+\d+\s+\d+\s+(\d+)\s+(\d+)\s+(\S+)\(\d+\): (\S+)", line)
-        if m:
+        # pmccabe takes a declaration with an attribute for an old-style definition, which ends at the next struct.
+        if m and not re.match(r"[^{]*KEDGE_MUST_CHECK;", "".join(code[m.group(4)][int(m.group(2)) - 1:][:5])):
             yield m.group(4), int(m.group(2)), m.group(5), int(m.group(3)), int(m.group(1))
 
 
