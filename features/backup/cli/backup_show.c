@@ -401,7 +401,8 @@ static int pack_snapshots_of(const struct args *args, const char *name, struct p
 	return rc;
 }
 
-/* Packs the snapshots of every VM and volume that has restore points, including deleted ones. */
+/* Packs the snapshots of every VM and volume that has restore points, including deleted ones. Returns 1 if any
+ * response may be out of date, and otherwise 0 or an error code. */
 static int pack_all_snapshots(const struct args *args, struct pack *p, struct err *e)
 {
 	const char *wanted = option_value(args, "--target");
@@ -409,22 +410,25 @@ static int pack_all_snapshots(const struct args *args, struct pack *p, struct er
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *row;
 	json_t *listed = json_object();
+	bool is_outdated;
 	/* With --target, a first request checks that the target exists. */
 	int rc = wanted ? backup_ask_points(args, NULL, NULL, &answer, e) : 0;
 
 	rpc_free(&answer);
 	if (rc == 0)
 		rc = ask_call(args, ASK_READ, "backup.list", NULL, &answer, e);
+	is_outdated = flag_of(answer.result, "outdated");
 	for (size_t i = 0; rc >= 0 && (row = unpack_at(unpack_key(answer.result, "backups"), i)); i++) {
 		if (json_object_get(listed, text_of(row, "vm", name, sizeof name)) || number_of(row, "points") == 0 ||
 		    (wanted && strcmp(text_of(row, "target", target, sizeof target), wanted) != 0))
 			continue;
 		CHECK(json_object_set_new(listed, name, json_true()) == 0);
 		rc = pack_snapshots_of(args, name, p, e);
+		is_outdated |= rc > 0;
 	}
 	json_decref(listed);
 	rpc_free(&answer);
-	return rc;
+	return rc < 0 ? rc : is_outdated;
 }
 
 /* Adds the COPIES cell: the nodes that store a built-in snapshot, and which of them are down. */

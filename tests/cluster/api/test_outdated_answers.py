@@ -29,6 +29,8 @@ class Outdated(unittest.TestCase):
         self.assertIs(c.kedge(1, "vm", "ls", "--stale")["outdated"], True)
         self.assertEqual(c.kedge(1, "placement-policy", "show", "default", "--stale"), document)
         self.assertIn(WARNING, c.command(1, "status", "--stale").stdout)
+        done = c.command(1, "snapshot", "ls", check=False)
+        self.assertEqual((done.returncode, done.stdout), (7, ""), "an outdated node cannot tell that there are none")
         c.start(2)
         c.wait_for(lambda: not c.command(1, "vm", "ls", "--stale").stderr, 20, "the warning ends")
 
