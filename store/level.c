@@ -28,7 +28,9 @@ uint32_t store_level(const struct store *s)
 void store_apply_level(struct store *s, const struct command_level *c, struct store_result *r)
 {
 	if (c->level != s->level + 1) {
-		store_refuse(r, PROTO_E_CONFLICT, "the cluster feature level is %u", s->level);
+		store_refuse(r, PROTO_E_CONFLICT,
+			     "the cluster feature level cannot change from %u to %u; it rises by one at a time",
+			     s->level, c->level);
 		return;
 	}
 	if (c->level == 2)

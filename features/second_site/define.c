@@ -92,7 +92,8 @@ static int check_document(const struct standby_sync *pass, const struct msgpack_
 	if (site_is_volume(pass->row.vm))
 		return definition_has_text(vm, "kind", "volume") && definition_has_text(vm, "name", pass->view.name)
 			       ? 0
-			       : err_set(&pass->task->error, -EINVAL, "the point is not one of this volume");
+			       : err_set(&pass->task->error, -EINVAL, "the backup does not belong to volume '%s'",
+					 pass->view.name);
 	if (strcmp(identity->vm, pass->row.vm) != 0 || strcmp(identity->uuid, pass->row.uuid) != 0 ||
 	    !is_mac(identity->mac))
 		return err_set(&pass->task->error, -EINVAL, "the point has no valid VM definition");

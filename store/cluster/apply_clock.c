@@ -39,7 +39,10 @@ void store_apply_clock(struct store *s, const struct command_clock *c, struct st
 void store_apply_clock_step(struct store *s, const struct command_clock_step *c, struct store_result *r)
 {
 	if (s->level < COMMAND_CLOCK_STEP_LEVEL) {
-		store_refuse(r, PROTO_E_CONFLICT, "the cluster feature level is %u", s->level);
+		store_refuse(
+			r, PROTO_E_CONFLICT,
+			"a clock step requires cluster feature level %u, but the cluster has %u; upgrade all nodes",
+			COMMAND_CLOCK_STEP_LEVEL, s->level);
 		return;
 	}
 	sql_write(&s->q, "DELETE FROM tokens WHERE expires <= ?", "u", c->from);

@@ -63,7 +63,10 @@ void store_apply_timing(struct store *s, const struct command_timing *c, struct 
 	struct command_timing now = store_timing(s);
 
 	if (s->level < FEATURE_WITNESS) {
-		store_refuse(r, PROTO_E_CONFLICT, "the cluster feature level is %u", s->level);
+		store_refuse(
+			r, PROTO_E_CONFLICT,
+			"timing profiles require cluster feature level %u, but the cluster has %u; upgrade all nodes",
+			FEATURE_WITNESS, s->level);
 		return;
 	}
 	if (!follows(c, &now))
