@@ -37,6 +37,7 @@ struct args {
 	const char *site;    /* the hub relays every request to it */
 	bool freeze;
 	bool encrypt, decrypt;
+	const char *output; /* the file or directory to write; @file is one to read */
 	const char *to, *deadline, *replace, *skip_entry;
 	bool no_wait, cancel;
 	bool insists_on_waiting; /* --wait, even if that is the default */

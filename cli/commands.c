@@ -64,12 +64,12 @@ const struct command core_commands[] = {
 	 "  kedge events --since 18:00 --until 08:00 --limit 1000\n"
 	 "  kedge events vm/web --since 2h",
 	 "--since --until --before --follow --limit --stale", 1 | MAY_LACK_LAST | MAY_LACK_REST, command_events},
-	{"support-bundle", "[--to FILE|-] [--stale]",
+	{"support-bundle", "[--output FILE|-] [--stale]",
 	 "collect logs and cluster state for a bug report, without secrets",
 	 "Writes a .tar.gz file, by default in the current directory. It needs neither a quorum nor kedged.\n"
 	 "The logs are those of this machine, so run it on each node that is involved.\n"
-	 "  ssh n2 kedge support-bundle --to - >n2.tar.gz",
-	 "--to --stale", 0, command_support_bundle},
+	 "  ssh n2 kedge support-bundle --output - >n2.tar.gz",
+	 "--output --stale", 0, command_support_bundle},
 	{"node ls", "[--stale]", "list the nodes",
 	 "FREE MEM is the memory available for more VMs. PROVISIONED is the total size of the node's\n"
 	 "replicas relative to its capacity.",
@@ -118,7 +118,7 @@ const struct command core_commands[] = {
 	 "Each node is drained and rebooted, and must be back with all replicas in sync within --deadline,\n"
 	 "before the next one begins. The first lasting problem stops the reboot. It is refused without\n"
 	 "--force if a VM, an export or the quorum would be interrupted, or if a node or replica is missing.\n"
-	 "The cluster continues without this command; to follow it again: kedge site status --wait",
+	 "The cluster continues without this command; to follow it again: kedge site power-status --wait",
 	 "--all --cancel --force --deadline --no-wait --yes --dry-run", 1 | MAY_LACK_LAST | PREVIEWS,
 	 command_node_reboot},
 	{"node shutdown", "NODE [--force] [--deadline 1h] [--no-wait] [--yes] [--dry-run]",
@@ -134,7 +134,7 @@ const struct command core_commands[] = {
 	 "--power-failure, for a UPS, records the time as unplanned downtime.",
 	 "--keep-on --power-failure --deadline --no-wait --yes --dry-run", PREVIEWS, command_site_shutdown},
 	{"site resume", "", "cancel a site shutdown and start the VMs again", "", "", 0, command_site_resume},
-	{"site status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
+	{"site power-status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
 	 "--wait follows it, and fails unless it succeeds.", "--wait --stale", 0, command_site_status},
 	{"vm ls", "[--label NAME[=VALUE]] [--node NODE] [--stale]", "list the VMs",
 	 "--label filters by label. If it is repeated, all labels must match.\n"
@@ -142,9 +142,10 @@ const struct command core_commands[] = {
 	 "--stale --label --node", 0, command_vm_ls},
 	{"vm logs", "NAME|--label LABEL [--service NAME] [--tail LINES] [--follow] [--node NODE]",
 	 "print what a container or VM has written to its serial console",
-	 "Each node keeps the output of the runs that it has hosted. This shows that of the VM's node, or of\n"
-	 "its last node if it is stopped or has written nothing yet. --node selects a node. With --label, each line\n"
-	 "begins with the name of its VM. The log has no times, so use --tail instead of --since.",
+	 "Each node keeps the output of the runs that it has hosted. By default, this shows the log from the\n"
+	 "VM's current node. For a stopped VM or an empty log, it uses the previous node. --node selects a node.\n"
+	 "With --label, each line begins with the name of its VM. The log has no times, so use --tail instead\n"
+	 "of --since.",
 	 "--label --service --tail --since --follow --node", 1 | MAY_LACK_LAST, command_vm_logs},
 	{"vm show", "NAME [--all]", "show the details of a VM, with its disks and NICs", ALL_HELP, "--stale --all", 1,
 	 command_vm_show},
@@ -229,8 +230,8 @@ const struct command core_commands[] = {
 	 "Prints an address such as vnc://127.0.0.1:5900 for any VNC viewer, and runs until Ctrl-C. Only\n"
 	 "your own user can connect. After a failover, connect the viewer again.",
 	 "", 1, command_vm_screen},
-	{"vm screenshot", "VM [-f FILE|-]", "save a VM's graphical console as a PNG file",
-	 "The default file is VM.png.", "-f", 1, command_vm_screenshot},
+	{"vm screenshot", "VM [--output FILE|-]", "save a VM's graphical console as a PNG file",
+	 "The default file is VM.png.", "--output", 1, command_vm_screenshot},
 	{"vm ssh", "NAME [--user NAME] [-- COMMAND...]", "log in to a VM with SSH",
 	 "  kedge vm ssh web\n"
 	 "  kedge vm ssh web -- ls -l /var\n"
@@ -264,7 +265,7 @@ const struct command core_commands[] = {
 	{"import",
 	 "FILE|URL [DISK...] [--name NAME] [--network NAME[,NAME...]|none] [--pool POOL] "
 	 "[--replicas N] [--memory SIZE] [--vcpus N] [--force] [--configuration ID] "
-	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes] "
+	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--output DIRECTORY] [--dry-run] [--yes] "
 	 "[--parameters FILE] [--image NAME] [--address IP] [--override FILE[,FILE...]] [--env-file FILE] "
 	 "[--profile NAME[,NAME...]] [--rollout NAME]",
 	 "create VMs from another hypervisor, disks, Azure or Compose",
@@ -285,10 +286,10 @@ const struct command core_commands[] = {
 	 "--dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
 	 "For ESXi or vCenter, the VM must be off. The password is read from the terminal or from standard\n"
 	 "input, and --fingerprint accepts a self-signed certificate. The volumes are encrypted if Kedge\n"
-	 "exported the OVA from encrypted ones; --encrypt and --decrypt override that. --to only converts: it\n"
+	 "exported the OVA from encrypted ones; --encrypt and --decrypt override that. --output only converts: it\n"
 	 "writes vms.yaml and a qcow2 image of each disk into a directory.\n"
 	 "  kedge import azuredeploy.json --parameters azuredeploy.parameters.json\n"
-	 "An Azure template is only converted: the documents are printed, or written with --to. --image\n"
+	 "An Azure template is only converted: the documents are printed, or written with --output. --image\n"
 	 "replaces the images of the OS disks. Load balancers get consecutive addresses from --address.\n"
 	 "  kedge import compose.yaml --address 192.168.1.80\n"
 	 "A Compose file, or its directory, becomes a running container for each service. Its ports are\n"
@@ -297,17 +298,17 @@ const struct command core_commands[] = {
 	 "--data VOLUME=SOURCE fills a new volume from a directory or a tar file, and may be repeated.\n"
 	 "--rollout makes the stack a rollout of this hub, with its mounted files and secrets.",
 	 "--rollout --data --restart --overwrite --parameters --image --address --override --env-file --profile "
-	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes "
+	 "--name --network --configuration --fingerprint --encrypt --decrypt --output --dry-run --yes "
 	 "--pool --replicas --memory --vcpus --force",
 	 1 | MAY_LACK_REST, command_import},
-	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
+	{"export", "VM --output FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",
-	 "  kedge export web --to web.ova\n"
+	 "  kedge export web --output web.ova\n"
 	 "FILE ends in .ova, .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
 	 "be running: all disks are read as of one instant, for which --freeze freezes the guest's file\n"
 	 "systems. --disk selects one disk. --force replaces FILE. FILE is never encrypted, so encrypted disks\n"
 	 "require --decrypt.",
-	 "--to --disk --freeze --force --decrypt", 1, command_export},
+	 "--output --disk --freeze --force --decrypt", 1, command_export},
 	{"volume ls", "[--label NAME[=VALUE]] [--stale]", "list the volumes and their replicas",
 	 "--label filters by label. If it is repeated, all labels must match.", "--stale --label", 0,
 	 command_volume_ls},
@@ -327,7 +328,7 @@ const struct command core_commands[] = {
 	{"volume unexport", "NAME [--dry-run]", "stop an NBD export and disconnect its clients",
 	 "It waits until the node has released the volume, and warns after 5 s or --timeout.", "--dry-run",
 	 1 | PREVIEWS, command_volume_unexport},
-	{"volume resync", "NAME...|--label LABEL", "wait until all replicas of a volume are in sync",
+	{"volume wait-sync", "NAME...|--label LABEL", "wait until all replicas of a volume are in sync",
 	 "Replicas resync automatically. This command only shows the progress.", "--label", 1 | FOR_EACH,
 	 command_volume_resync},
 	{"volume verify", "NAME...|--label LABEL [--primary-wins] [--accept-data-loss] [--dry-run]",
@@ -430,13 +431,13 @@ const struct command core_commands[] = {
 	 "For editors that use the YAML language server, start each file with:\n"
 	 "  # yaml-language-server: $schema=kedge.schema.json",
 	 "", 0, command_schema},
-	{"cert issue", "NAME [--role viewer|auditor|operator|admin] [--expires 365d] [-f FILE|-]",
+	{"cert issue", "NAME [--role viewer|auditor|operator|admin] [--expires 365d] [--output FILE|-]",
 	 "create a context file for remote access",
 	 "  kedge cert issue otto --role operator    # on a node; writes otto.kedge\n"
 	 "  kedge vm ls --context otto.kedge         # on the other computer\n"
 	 "A viewer has read-only access, an operator can also change VMs and volumes, and an admin has\n"
 	 "full access. An auditor is a viewer who also reads the audit trail and who has access.",
-	 "--role --expires -f", 1, command_cert_issue},
+	 "--role --expires --output", 1, command_cert_issue},
 	{"cert ls", "[--stale]", "list the CA and the certificates of members and users",
 	 "Certificates that an earlier release issued are not listed, but can be revoked.", "--stale", 0,
 	 command_cert_ls},

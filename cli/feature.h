@@ -20,7 +20,7 @@ struct cli_option {
 	const char *before; /* its place in the completion script, likewise */
 };
 
-/* Commands that are in no section are listed under "Other commands". */
+/* The first word of every command and the name of every kind must be in a section. */
 struct cli_section {
 	const char *title;       /* from cli/output/help.c */
 	const char *first_words; /* " backup restore " */

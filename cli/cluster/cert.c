@@ -141,13 +141,14 @@ static int put(const struct args *args, const struct issue *i, struct err *e)
 	char path[PATH_BYTES_MAX];
 	const char *quote;
 
-	if (args->file && strcmp(args->file, "-") == 0)
+	if (args->output && strcmp(args->output, "-") == 0)
 		return fwrite(i->file.data, 1, i->file.len, stdout) == i->file.len
 			       ? 0
 			       : err_set(e, PROTO_E_INTERNAL, "cannot write the context file to standard output");
-	(void)snprintf(path, sizeof path, "%s%s", args->file ? args->file : args->words[0], args->file ? "" : ".kedge");
+	(void)snprintf(path, sizeof path, "%s%s", args->output ? args->output : args->words[0],
+		       args->output ? "" : ".kedge");
 	if (access(path, F_OK) == 0)
-		return err_set(e, PROTO_E_CONFLICT, "%s already exists: specify another file with -f", path);
+		return err_set(e, PROTO_E_CONFLICT, "%s already exists: specify another file with --output", path);
 	if (file_replace(path, i->file.data, i->file.len, 0600, e) < 0)
 		return PROTO_E_INVALID;
 	quote = service_quote(path);

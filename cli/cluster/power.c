@@ -68,9 +68,9 @@ static int follow(const struct args *args, struct following *f, struct err *e)
 	int rc = cli_follow(&follow, e);
 
 	if (follow.has_failed_request)
-		(void)err_wrap(e, rc, "cannot follow the operation, which may continue (kedge site status)");
+		(void)err_wrap(e, rc, "cannot follow the operation, which may continue (kedge site power-status)");
 	else if (rc == PROTO_E_NOT_YET)
-		(void)err_wrap(e, rc, "timed out while waiting; it continues (kedge site status)");
+		(void)err_wrap(e, rc, "timed out while waiting; it continues (kedge site power-status)");
 	else if (rc == 0 || (args->json && answer.result))
 		print_power(args, answer.result);
 	rpc_free(&answer);
@@ -117,7 +117,7 @@ static int start(const struct args *args, const char *method, const struct arg *
 	else if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		(void)printf("started; to follow it: kedge site status --wait\n");
+		(void)printf("started; to follow it: kedge site power-status --wait\n");
 	rpc_free(&answer);
 	return rc;
 }

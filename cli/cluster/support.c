@@ -145,9 +145,10 @@ static int check_output(const struct args *args, const char *path, struct err *e
 	struct stat st;
 
 	if (!is_stdout(path) && lstat(path, &st) == 0)
-		return err_set(e, PROTO_E_EXISTS, "%.200s already exists: specify a new file with --to", path);
+		return err_set(e, PROTO_E_EXISTS, "%.200s already exists: specify a new file with --output", path);
 	if (is_stdout(path) && (args->json || isatty(STDOUT_FILENO)))
-		return err_set(e, PROTO_E_INVALID, "--to - prints the archive: redirect the output, and omit --json");
+		return err_set(e, PROTO_E_INVALID,
+			       "--output - prints the archive: redirect the output, and omit --json");
 	return 0;
 }
 
@@ -159,11 +160,12 @@ static int write_output(const char *path, const struct buf *archive, struct err 
 	(void)umask(0077);
 	f = is_stdout(path) ? stdout : fopen(path, "wxe");
 	if (!f)
-		return err_set(e, -errno, "create %.200s: %s (specify another file with --to)", path, strerror(errno));
+		return err_set(e, -errno, "create %.200s: %s (specify another file with --output)", path,
+			       strerror(errno));
 	is_written = fwrite(archive->data, 1, archive->len, f) == archive->len;
 	if (fclose(f) == 0 && is_written)
 		return 0;
-	(void)err_set(e, -errno, "write %.200s: %s (specify another file with --to)", path, strerror(errno));
+	(void)err_set(e, -errno, "write %.200s: %s (specify another file with --output)", path, strerror(errno));
 	if (!is_stdout(path))
 		(void)unlink(path);
 	return e->code;
@@ -199,7 +201,7 @@ static void report(const struct args *args, const char *path, size_t bytes, cons
 int command_support_bundle(const struct args *args, struct err *e)
 {
 	char directory[NAME_BYTES_MAX], default_path[2 * NAME_BYTES_MAX];
-	const char *path = args->to ? args->to : default_path;
+	const char *path = args->output ? args->output : default_path;
 	struct buf archive = {0}, errors = {0};
 	struct support_bundle *b;
 	int rc;

@@ -217,7 +217,7 @@ static int write_ova(struct export_job *x, struct err *e)
 
 static int create_partial(struct export_job *x, struct err *e)
 {
-	const char *to = x->args->to;
+	const char *to = x->args->output;
 	char copy[PATH_MAX];
 	struct stat st;
 
@@ -234,10 +234,10 @@ static int create_partial(struct export_job *x, struct err *e)
 static int move_into_place(const struct export_job *x)
 {
 	if (x->args->force)
-		return rename(x->partial, x->args->to);
-	if (renameat2(AT_FDCWD, x->partial, AT_FDCWD, x->args->to, RENAME_NOREPLACE) == 0)
+		return rename(x->partial, x->args->output);
+	if (renameat2(AT_FDCWD, x->partial, AT_FDCWD, x->args->output, RENAME_NOREPLACE) == 0)
 		return 0;
-	return errno == EEXIST ? -1 : rename(x->partial, x->args->to);
+	return errno == EEXIST ? -1 : rename(x->partial, x->args->output);
 }
 
 static int publish(struct export_job *x, struct err *e)
@@ -247,7 +247,7 @@ static int publish(struct export_job *x, struct err *e)
 
 	transfer_step("syncing");
 	if (fsync(x->file.fd) < 0 || fstat(x->file.fd, &st) < 0 || move_into_place(x) < 0)
-		return err_set(e, PROTO_E_INVALID, "write %.200s: %s", x->args->to, strerror(errno));
+		return err_set(e, PROTO_E_INVALID, "write %.200s: %s", x->args->output, strerror(errno));
 	x->file.size = (uint64_t)st.st_size;
 	directory = open(x->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (directory >= 0) {
@@ -305,12 +305,12 @@ static void print_result(const struct export_job *x, bool is_frozen)
 			"a guest agent");
 	if (!x->args->json) {
 		size_format(x->file.size, size, sizeof size);
-		(void)printf("vm %s: exported to %s (%s)\n", x->machine.name, x->args->to, size);
+		(void)printf("vm %s: exported to %s (%s)\n", x->machine.name, x->args->output, size);
 		return;
 	}
 	pack_map(&p);
 	pack_kv_str(&p, "vm", x->machine.name);
-	pack_kv_str(&p, "file", x->args->to);
+	pack_kv_str(&p, "file", x->args->output);
 	pack_kv_u64(&p, "bytes", x->file.size);
 	pack_kv_bool(&p, "running", x->is_running);
 	pack_kv_bool(&p, "frozen", is_frozen);
@@ -327,11 +327,11 @@ int command_export(const struct args *args, struct err *e)
 	bool is_frozen = false;
 	int rc;
 
-	x.format = args->to ? output_format_of(args->to) : NULL;
+	x.format = args->output ? output_format_of(args->output) : NULL;
 	if (!x.format)
 		return err_set(e, PROTO_E_INVALID,
-			       "export: specify --to FILE, ending in .ova, .qcow2, .vmdk, .vhdx or .vhd");
-	x.is_ova = package_has_suffix(args->to, ".ova");
+			       "export: specify --output FILE, ending in .ova, .qcow2, .vmdk, .vhdx or .vhd");
+	x.is_ova = package_has_suffix(args->output, ".ova");
 	rc = read_spec(&x, e);
 	if (rc == 0)
 		rc = read_status(&x, e);

@@ -169,10 +169,10 @@ static int import_cold(struct import *im, struct err *e)
 
 	if (rc == 0)
 		rc = import_adapt(im, e);
-	if (rc == 0 && (im->args.dry_run || im->args.to))
+	if (rc == 0 && (im->args.dry_run || im->args.output))
 		import_choose_hardware(im, FEATURE_KEPT_HARDWARE);
 	if (rc == 0 && !im->args.dry_run)
-		rc = im->args.to ? convert(im, e) : run(im, e);
+		rc = im->args.output ? convert(im, e) : run(im, e);
 	return rc;
 }
 
@@ -190,7 +190,7 @@ int command_import(const struct args *args, struct err *e)
 	else
 		rc = import_is_warm(source) ? import_warm(im, e) : import_cold(im, e);
 	if (rc == 0)
-		print_result(im, args->dry_run || args->to);
+		print_result(im, args->dry_run || args->output);
 	else /* a URL may contain a password */
 		(void)err_wrap(e, rc, "import %.100s",
 			       !strstr(source, "://") ? source

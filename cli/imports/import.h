@@ -179,9 +179,9 @@ void import_take_variables(struct import *im);
 /* Create the firmware volume with them, if there are any. */
 int import_write_variables(struct import *im, struct err *e);
 
-/* import_files.c: write the disks and vms.yaml, which comes last, into the directory of --to. */
+/* import_files.c: write the disks and vms.yaml, which comes last, into the directory of --output. */
 int import_write_files(struct import *im, struct err *e);
-/* Only vms.yaml; without --to, into the current directory. */
+/* Only vms.yaml; without --output, into the current directory. */
 int import_write_documents(const struct import *im, struct err *e);
 
 /* import_node.c: run a step of base/node_import.h. */

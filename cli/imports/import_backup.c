@@ -32,7 +32,7 @@ static void match_disks(struct import *im)
 		text_fit(d->file, sizeof d->file, vma_find(im->backup, d->id, &d->size) ? d->id : "");
 	}
 	im->has_variables =
-		m->is_uefi && !im->args.to && vma_find(im->backup, "efidisk0", &size) && size >= UEFI_FLASH_BYTES;
+		m->is_uefi && !im->args.output && vma_find(im->backup, "efidisk0", &size) && size >= UEFI_FLASH_BYTES;
 }
 
 int import_read_backup(struct import *im, const char *path, struct err *e)
@@ -209,7 +209,7 @@ int import_unpack_backup(struct import *im, struct err *e)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
-		rc = part_create(im->args.to, &x->files[i], e);
+		rc = part_create(im->args.output, &x->files[i], e);
 		if (rc == 0 && ftruncate(x->files[i].fd, (off_t)m->disks[i].size) < 0) {
 			rc = err_set(e, PROTO_E_INVALID, "create a temporary file: %s", strerror(errno));
 			part_close(&x->files[i]);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge import --to: converts an appliance to files, without a cluster. */
+ * kedge import --output: converts an appliance to files, without a cluster. */
 #include "cli/imports/import.h"
 
 #include "cli/output/transfer.h"
@@ -12,7 +12,7 @@ static int create_file(const struct import *im, const char *name, const char *su
 {
 	char path[PATH_MAX];
 
-	(void)snprintf(path, sizeof path, "%s/%s%s", im->args.to ? im->args.to : ".", name, suffix);
+	(void)snprintf(path, sizeof path, "%s/%s%s", im->args.output ? im->args.output : ".", name, suffix);
 	*ret = fopen(path, "w+xe");
 	return *ret ? 0 : err_set(e, PROTO_E_INVALID, "create %.300s: %s", path, strerror(errno));
 }

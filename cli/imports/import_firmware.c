@@ -7,7 +7,8 @@
 
 void import_take_variables(struct import *im)
 {
-	im->has_variables = uefi_inspect(&im->variables, &im->appliance.machines[0].has_secure_boot) && !im->args.to;
+	im->has_variables =
+		uefi_inspect(&im->variables, &im->appliance.machines[0].has_secure_boot) && !im->args.output;
 }
 
 int import_write_variables(struct import *im, struct err *e)

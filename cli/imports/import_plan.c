@@ -197,7 +197,7 @@ static void write_disks(const struct import *im, const struct machine *m, bool u
 
 		size_write(import_volume_size(m->disks[i].size), size, sizeof size);
 		buf_printf(ret, "- {name: disk%zu, size: %s", d->number, size);
-		if (im->args.to && m->disks[i].file[0])
+		if (im->args.output && m->disks[i].file[0])
 			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, d->number);
 		if (im->keeps_sectors)
 			buf_printf(ret, ", small-sectors: true");

@@ -68,9 +68,9 @@ int import_read_host(struct import *im, struct qemu_host *ret, struct err *e)
 	const char *url = im->args.words[0], *name;
 	size_t n;
 
-	if (im->args.n_words > 1 || im->args.to || im->args.configuration || im->args.fingerprint)
+	if (im->args.n_words > 1 || im->args.output || im->args.configuration || im->args.fingerprint)
 		return err_set(e, PROTO_E_INVALID,
-			       "a running VM takes no further files, --to, --configuration or --fingerprint");
+			       "a running VM takes no further files, --output, --configuration or --fingerprint");
 	if (read_url(im, url, e) < 0)
 		return PROTO_E_INVALID;
 	name = im->host + (im->host[0] == '[');

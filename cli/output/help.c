@@ -3,10 +3,14 @@
 #include "base/base.h"
 #include "cli/command.h"
 #include "cli/feature.h"
+#include "proto/resource/resource.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
+
+#define DAILY_WIDTH 14
 
 const char help_options[] =
 	"  --json               print the result as JSON\n"
@@ -37,14 +41,14 @@ const char help_conventions[] =
 	"for each object in turn, and exits with the code of the first failure. --json then prints `results`,\n"
 	"a list of `name`, `result` and `error`.\n";
 
-/* A command belongs to the section that lists its first word, or else to the last one. */
+/* A command belongs to the section that lists its first word, here or in its feature. */
 static const struct {
 	const char *title, *first_words;
 } sections[] = {
 	{"Cluster", " init token join recover timing status events job "},
 	{"Monitoring", " support-bundle "},
 	{"Virtual machines", " vm "},
-	{"Storage", " volume image "},
+	{"Storage", " volume image image-source download-policy "},
 	{"Containers", " run registry "},
 	{"VM sets", ""},
 	{"Import and export", " import export "},
@@ -58,7 +62,7 @@ static const struct {
 	{"Encryption", ""},
 	{"Fleet", ""},
 	{"Remote access", " cert context "},
-	{"Other commands", ""},
+	{"This program", " version completion manual "},
 };
 
 const char *help_section_title(size_t section)
@@ -72,9 +76,10 @@ size_t help_section_of(const struct command *c)
 	size_t i = 0;
 
 	(void)snprintf(word, sizeof word, " %.*s ", (int)strcspn(c->words, " "), c->words);
-	while (i + 1 < ARRAY_LEN(sections) && !strstr(sections[i].first_words, word) &&
+	while (i < ARRAY_LEN(sections) && !strstr(sections[i].first_words, word) &&
 	       !cli_section_has(sections[i].title, word))
 		i++;
+	CHECK(i < ARRAY_LEN(sections));
 	return i;
 }
 
@@ -92,9 +97,26 @@ void help_exit_codes(struct buf *ret)
 	buf_append(ret, ".", 2); /* with its end */
 }
 
-static void print_line(const struct command *c)
+/* "vm" for "vm ls". */
+static bool is_in_group(const struct command *c, const char *group)
 {
-	(void)printf("  kedge %-15s %s\n", c->words, c->summary);
+	return strncmp(c->words, group, strlen(group)) == 0 && c->words[strlen(group)] == ' ';
+}
+
+/* Returns the length of the longest command in @group, or of all commands if that is NULL. */
+static int widest(const char *group)
+{
+	size_t width = 0;
+
+	for (const struct command *c = commands; c < commands + n_commands; c++)
+		if ((!group || is_in_group(c, group)) && strlen(c->words) > width)
+			width = strlen(c->words);
+	return (int)width;
+}
+
+static void print_row(int width, const char *words, const char *summary)
+{
+	(void)printf("  kedge %-*s  %s\n", width, words, summary);
 }
 
 void help_print(void)
@@ -108,7 +130,7 @@ void help_print(void)
 	for (size_t i = 0; i < ARRAY_LEN(daily); i++)
 		for (const struct command *c = commands; c < commands + n_commands; c++)
 			if (strcmp(c->words, daily[i]) == 0)
-				print_line(c);
+				print_row(DAILY_WIDTH, c->words, c->summary);
 	(void)printf("\nEvery kind, such as volume, network or secret (kedge explain lists them):\n"
 		     "  kedge KIND ls|show|create|set|rm\n"
 		     "Global options: --json --dir --context --project --site --timeout --yes\n"
@@ -116,16 +138,48 @@ void help_print(void)
 		     "More: kedge vm --help, kedge node --help, kedge vm start --help, man kedge\n");
 }
 
+/* Returns the kind whose row stands for @c, or NULL if @c has a row of its own, as the commands of VMs and volumes do.
+ */
+static const struct kind *kind_with_row_for(const struct command *c)
+{
+	size_t length = strcspn(c->words, " ");
+	char noun[NAME_BYTES_MAX], verb[NAME_BYTES_MAX];
+	const struct kind *kind;
+
+	(void)snprintf(noun, sizeof noun, "%.*s", (int)length, c->words);
+	(void)snprintf(verb, sizeof verb, "%s ", c->words + length);
+	kind = c->words[length] && strstr(" ls show create set rm ", verb) ? kind_named(noun) : NULL;
+	return kind == &vm_kind || kind == &volume_kind ? NULL : kind;
+}
+
+static void print_section(size_t section, int width, bool has_kind_rows)
+{
+	char words[2 * NAME_BYTES_MAX];
+
+	(void)printf("\n%s:\n", sections[section].title);
+	for (const struct command *c = commands; c < commands + n_commands; c++) {
+		const struct kind *kind = has_kind_rows ? kind_with_row_for(c) : NULL;
+
+		if (help_section_of(c) != section)
+			continue;
+		if (!kind) {
+			print_row(width, c->words, c->summary);
+		} else if (strcmp(c->words + strlen(kind->name), " ls") == 0) {
+			(void)snprintf(words, sizeof words, "%s VERB", kind->name);
+			print_row(width, words, kind->help);
+		}
+	}
+}
+
+/* A terminal gets one row for each kind. A pipe gets one for each command, because scripts search for them. */
 void help_print_all(void)
 {
-	(void)printf("kedge %s: highly available virtual machines\n\nusage: kedge COMMAND [OPTION...]\n",
-		     version_own());
-	for (size_t s = 0; s < ARRAY_LEN(sections); s++) {
-		(void)printf("\n%s:\n", sections[s].title);
-		for (size_t i = 0; i < n_commands; i++)
-			if (help_section_of(&commands[i]) == s)
-				print_line(&commands[i]);
-	}
+	bool has_kind_rows = isatty(STDOUT_FILENO);
+
+	(void)printf("kedge %s: highly available virtual machines\n\nusage: kedge COMMAND [OPTION...]\n%s",
+		     version_own(), has_kind_rows ? "VERB stands for ls, show, create, set or rm.\n" : "");
+	for (size_t s = 0; s < ARRAY_LEN(sections); s++)
+		print_section(s, widest(NULL), has_kind_rows);
 	(void)printf("\nGlobal options:\n%s\nTo get started: kedge init --help. Aliases and exit codes: man kedge\n",
 		     help_options);
 }
@@ -134,12 +188,6 @@ void help_print_command(const struct command *c)
 {
 	(void)printf("usage: kedge %s %s\n\n%c%s.\n%s%s", c->words, c->usage, toupper((unsigned char)c->summary[0]),
 		     c->summary + 1, c->help, c->help[0] ? "\n" : "");
-}
-
-/* "vm" for "vm ls". */
-static bool is_in_group(const struct command *c, const char *group)
-{
-	return strncmp(c->words, group, strlen(group)) == 0 && c->words[strlen(group)] == ' ';
 }
 
 bool help_is_group(const char *word)
@@ -154,6 +202,6 @@ void help_print_group(const char *group)
 {
 	for (size_t i = 0; i < n_commands; i++)
 		if (is_in_group(&commands[i], group))
-			print_line(&commands[i]);
+			print_row(widest(group), commands[i].words, commands[i].summary);
 	(void)printf("\nDetails: kedge %s COMMAND --help. Global options: kedge help --all\n", group);
 }

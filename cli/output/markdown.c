@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generates docs/reference/cli.md from the command table. */
+#include "cli/arguments/aliases.h"
 #include "cli/command.h"
 
 #include <ctype.h>
@@ -48,10 +49,92 @@ static void print_command(const struct command *c)
 	print_blocks(c->help);
 }
 
+static void print_anchor(const char *words)
+{
+	(void)printf("kedge-");
+	for (const char *at = words; *at; at++)
+		(void)putchar(*at == ' ' ? '-' : *at);
+}
+
+static void print_link(const char *text, const char *words)
+{
+	(void)printf("[%s](#", text);
+	print_anchor(words);
+	(void)putchar(')');
+}
+
+static bool have_same_first_word(const struct command *a, const struct command *b)
+{
+	size_t length = strcspn(a->words, " ");
+
+	return length == strcspn(b->words, " ") && strncmp(a->words, b->words, length) == 0;
+}
+
+/* Prints the index row of all commands that share their first word with @first, unless an earlier one has done so. */
+static void print_index_row(const struct command *first)
+{
+	size_t length = strcspn(first->words, " ");
+	const struct command *alone = NULL;
+	const char *separator = "";
+
+	for (const struct command *c = commands; c < commands + n_commands; c++) {
+		if (c < first && have_same_first_word(c, first))
+			return;
+		if (have_same_first_word(c, first) && !c->words[length])
+			alone = c;
+	}
+	(void)printf("- ");
+	if (alone)
+		print_link(alone->words, alone->words);
+	else
+		(void)printf("%.*s", (int)length, first->words);
+	(void)printf(": %s", alone ? alone->summary : "");
+	for (const struct command *c = first; c < commands + n_commands; c++) {
+		if (!have_same_first_word(c, first) || c == alone)
+			continue;
+		(void)printf("%s", alone && !separator[0] ? "; " : separator);
+		print_link(c->words + length + 1, c->words);
+		separator = ", ";
+	}
+	(void)putchar('\n');
+}
+
+static void print_index(void)
+{
+	(void)printf(
+		"\n## Index\n\nSee also the [global options](#global-options), the [exit codes](#exit-codes) and the "
+		"[former names](#former-names).\n");
+	for (size_t s = 0; help_section_title(s); s++) {
+		(void)printf("\n**%s**\n\n", help_section_title(s));
+		for (size_t i = 0; i < n_commands; i++)
+			if (help_section_of(&commands[i]) == s)
+				print_index_row(&commands[i]);
+	}
+}
+
+/* A renamed command keeps its anchor. */
+static void print_former_names(void)
+{
+	(void)printf("\n## Former names\n\nThese still work.\n\n| Former | Now |\n|---|---|\n");
+	for (const struct former_name *f = former_names; f->command; f++) {
+		if (f->option) {
+			(void)printf("| `kedge %s` with `%s` | `%s` |\n", f->command, f->former, f->option);
+			continue;
+		}
+		(void)printf("| <a id=\"");
+		print_anchor(f->former);
+		(void)printf("\"></a>`kedge %s` | ", f->former);
+		print_link(f->command, f->command);
+		(void)printf(" |\n");
+	}
+}
+
 void markdown_print(void)
 {
 	(void)printf("# CLI reference\n\nGenerated from `cli/commands.c` with `kedge manual markdown "
-		     ">docs/reference/cli.md`.\n\n## Global options\n");
+		     ">docs/reference/cli.md`.\n");
+	print_index();
+	(void)printf("\n## Global options\n");
 	print_blocks(help_options);
 	print_blocks(help_conventions);
 	for (size_t s = 0; help_section_title(s); s++) {
@@ -66,4 +149,5 @@ void markdown_print(void)
 #define X(name, code, symbol, exit_code, text) (void)printf("| %d | `%s` | %s |\n", exit_code, symbol, text);
 	PROTO_ERRORS(X)
 #undef X
+	print_former_names();
 }

@@ -182,7 +182,7 @@ int command_vm_screenshot(const struct args *args, struct err *e)
 {
 	struct capture c = {.deadline = deadline_or(TIME_MAX), .e = e};
 	char default_path[NAME_BYTES_MAX + 8];
-	const char *path = args->file ? args->file : default_path;
+	const char *path = args->output ? args->output : default_path;
 
 	(void)snprintf(default_path, sizeof default_path, "%.63s.png", args->words[0]);
 	if (screen_open(args, &c.screen, e) == 0)

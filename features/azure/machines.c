@@ -190,7 +190,7 @@ static void add_custom_data(struct conversion *c, const struct item *item, json_
 	if (arm_why(data) || !base64_decode(arm_text(data), json_string_length(data), &content)) {
 		arm_note(c->a, "%s: customData: %s", item->label, arm_why(data) ? arm_why(data) : "it is not base64");
 	} else if (content.len > 0 && !c->options.has_files) {
-		arm_note(c->a, "%s: customData, which needs --to DIRECTORY", item->label);
+		arm_note(c->a, "%s: customData, which needs --output DIRECTORY", item->label);
 	} else if (content.len > 0) {
 		arm_put(c->result.files, file, arm_string(c->a, (const char *)content.data, content.len));
 		azure_set(item->machine->fields, "cloud-init", "{ss}", "user-data", file);

@@ -84,7 +84,7 @@ static const char *refusal_of_cluster(const struct sleep_input *in, node_id_t no
 	const struct scheduler_view *view = in->cluster.view;
 
 	if (in->is_shutting_down || in->is_rebooting)
-		return "a site shutdown, a reboot or an update is in progress (kedge site status)";
+		return "a site shutdown, a reboot or an update is in progress (kedge site power-status)";
 	for (node_id_t id = 1; id <= NODES_MAX; id++)
 		if (has_failed(&in->nodes[id]))
 			return "a node is down (kedge node ls)";

@@ -332,9 +332,10 @@ static int reboot(struct api *api, const struct msgpack_object *params, uint64_t
 	}
 	if (store_power_is_active(&next.record))
 		return err_set(e, PROTO_E_CONFLICT, "%s",
-			       next.record.is_reboot ? "a reboot is in progress; see kedge site status, or cancel it "
-						       "with kedge node reboot --cancel"
-						     : "the site is shut down; run kedge site resume first");
+			       next.record.is_reboot
+				       ? "a reboot is in progress; see kedge site power-status, or cancel it "
+					 "with kedge node reboot --cancel"
+				       : "the site is shut down; run kedge site resume first");
 	power_reboot_check(api->power, nodes, &problems);
 	if (problems.is_fatal || (problems.n > 0 && !force))
 		return refuse_reboot(&problems, e);

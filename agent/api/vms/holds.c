@@ -65,9 +65,9 @@ hold_set_t holds_of(struct api *api, const struct store_vm *vm)
 static void explain(enum hold hold, const char *vm, struct err *ret)
 {
 	static const char *const texts[HOLDS] = {
-		[HOLD_SITE] = "the end of the site shutdown (kedge site status)",
-		[HOLD_HOSTS] = "a reboot or an update of the nodes (kedge site status)",
-		[HOLD_HOSTS_QUEUED] = "a reboot or an update of the nodes (kedge site status)",
+		[HOLD_SITE] = "the end of the site shutdown (kedge site power-status)",
+		[HOLD_HOSTS] = "a reboot or an update of the nodes (kedge site power-status)",
+		[HOLD_HOSTS_QUEUED] = "a reboot or an update of the nodes (kedge site power-status)",
 		[HOLD_DRAINED_OUT] = "a node that is not drained (kedge node undrain)",
 		[HOLD_PATCH] = "the patching of vm ",
 		[HOLD_MIGRATION] = "the migration of vm ",

@@ -57,7 +57,7 @@ static node_id_t plan(struct api *api, const struct store_vm *vm, struct node_mi
 			       "rollback window to end (kedge status)",
 			       FEATURE_MIGRATION);
 	else if (node_holds_vms(api->node))
-		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "a site shutdown is in effect (kedge site status)");
+		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "a site shutdown is in effect (kedge site power-status)");
 	else if (migration_is_active(&vm->migration))
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "it is already being moved (kedge vm show %s)",
 			       vm->spec.name);

@@ -62,14 +62,15 @@ static int read_options(const struct args *args, struct azure_options *ret, stru
 
 	if (args->name || args->project || args->network || args->configuration || args->fingerprint || args->encrypt ||
 	    args->decrypt)
-		return err_set(e, -EINVAL,
-			       "a template takes only --parameters, --image, --address and --to; edit the documents "
-			       "for the rest");
+		return err_set(
+			e, -EINVAL,
+			"a template takes only --parameters, --image, --address and --output; edit the documents "
+			"for the rest");
 	if (args->address && inet_pton(AF_INET, args->address, &address) != 1)
 		return err_set(e, -EINVAL, "--address must be an IPv4 address, such as 192.168.1.80");
 	if (args->image && !name_is_valid(args->image))
 		return err_set(e, -EINVAL, "--image must be the name of an image (kedge image ls)");
-	*ret = (struct azure_options){args->image, ntohl(address.s_addr), args->to != NULL};
+	*ret = (struct azure_options){args->image, ntohl(address.s_addr), args->output != NULL};
 	return 0;
 }
 
@@ -150,7 +151,7 @@ static json_t *add_comment(struct arm *a, const char *title, json_t *set, struct
 
 static int deliver(struct arm *a, const struct args *args, const struct azure_result *result, struct err *e)
 {
-	bool writes = args->to && !args->dry_run;
+	bool writes = args->output && !args->dry_run;
 	struct buf text = {0};
 	json_t *needs = add_comment(a, "The cluster must have", result->needs, &text);
 	json_t *left_out = add_comment(a, "Left out", a->notes, &text);
@@ -159,7 +160,7 @@ static int deliver(struct arm *a, const struct args *args, const struct azure_re
 
 	azure_write_yaml(result->documents, &text);
 	arm_put(result->files, DOCUMENTS_FILE, arm_string(a, (const char *)text.data, text.len));
-	rc = writes ? write_files(a, args->to, result->files, e) : 0;
+	rc = writes ? write_files(a, args->output, result->files, e) : 0;
 	if (rc == 0 && args->json) {
 		(void)json_dumpf(arm_keep(a, json_pack("{sO sO sO}", "documents", result->documents, "needs", needs,
 						       "left_out", left_out)),
@@ -168,7 +169,8 @@ static int deliver(struct arm *a, const struct args *args, const struct azure_re
 	} else if (rc == 0) {
 		(void)fwrite(text.data, 1, writes ? comments : text.len, stdout);
 		if (writes)
-			(void)printf("Review the documents, and run: kedge apply -f %s/" DOCUMENTS_FILE "\n", args->to);
+			(void)printf("Review the documents, and run: kedge apply -f %s/" DOCUMENTS_FILE "\n",
+				     args->output);
 		else if (!isatty(STDOUT_FILENO))
 			(void)fwrite(text.data, 1, comments, stderr);
 	}

@@ -160,7 +160,7 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_RESTORE_DAMAGED] = {
 		.code = "restore-damaged", .severity = ALERT_CRITICAL,
 		.cause = "An instant restore has found missing or corrupt data. Reading it fails, and writing it pauses the guest.",
-		.remedy = "repair the target's files, or accept zeroes with `kedge volume unlock VOLUME --accept-data-loss`",
+		.remedy = "repair the target's files, or accept zeroes with `kedge volume abandon-restore VOLUME --accept-data-loss`",
 		.resolved = "no longer lacks damaged data",
 		.object_kind = "vm",
 	},

@@ -62,7 +62,7 @@ int command_snapshot_ls(const struct args *args, struct err *e);
 /* Calls backup.points with the options --target and --cluster, and prints its warnings. @vm and @at may be NULL. */
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e);
 
-/* Runs `kedge volume unlock`, which makes a volume usable although its restore is incomplete. */
+/* Runs `kedge volume abandon-restore`, which makes a volume usable although its restore is incomplete. */
 int command_volume_unlock(const struct args *args, struct err *e);
 /* Runs `kedge backup files`, which lists a directory of the guest inside a restore point. */
 int command_backup_files(const struct args *args, struct err *e);

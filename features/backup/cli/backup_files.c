@@ -133,7 +133,7 @@ static int fetch_to(const struct args *args, const char *path, struct err *e)
 	long bytes;
 
 	if (!file)
-		return err_set(e, PROTO_E_INVALID, "cannot create '%s': %s; choose another file with -f", path,
+		return err_set(e, PROTO_E_INVALID, "cannot create '%s': %s; choose another file with --output", path,
 			       strerror(errno));
 	rc = read_pages(args, "backup.fetch", write_cb, file, e);
 	bytes = ftell(file);
@@ -152,11 +152,11 @@ int command_backup_fetch(const struct args *args, struct err *e)
 {
 	const char *slash = strrchr(args->words[1], '/');
 
-	if (!args->file)
+	if (!args->output)
 		return fetch_to(args, slash ? slash + 1 : args->words[1], e);
-	if (strcmp(args->file, "-") != 0)
-		return fetch_to(args, args->file, e);
+	if (strcmp(args->output, "-") != 0)
+		return fetch_to(args, args->output, e);
 	if (args->json)
-		return err_set(e, PROTO_E_INVALID, "--json and -f - both use standard output; name a file");
+		return err_set(e, PROTO_E_INVALID, "--json and --output - both use standard output; name a file");
 	return read_pages(args, "backup.fetch", write_cb, stdout, e);
 }

@@ -69,7 +69,8 @@ static const struct command vm_commands[] = {
 };
 
 static const struct command volume_commands[] = {
-	{"volume unlock", "NAME --accept-data-loss [--dry-run]", "use a volume whose rollback cannot be completed",
+	{"volume abandon-restore", "NAME --accept-data-loss [--dry-run]",
+	 "use a volume whose rollback or restore cannot finish (loses data)",
 	 "The volume may hold parts of two points, so check its file systems. Prefer another rollback.",
 	 "--accept-data-loss --dry-run", 1 | PREVIEWS, command_volume_unlock},
 	{0},
@@ -95,9 +96,9 @@ static const struct command backup_commands[] = {
 	 "damaged; --accept-data-loss forgets those points.",
 	 "--target --accept-data-loss --detach --dry-run", 1 | PREVIEWS, command_backup_prune},
 	{"backup release", "VM|REPOSITORY [--target NAME] [--expected] [--yes] [--dry-run]",
-	 "end the hold after an unusual backup",
-	 "The retention then applies to the earlier points again. With --expected, so much change becomes\n"
-	 "the usual amount for these disks.",
+	 "let old backups expire again after a ransomware alert",
+	 "After the alert backup-unusual, the earlier points are on hold. This ends the hold and the alert.\n"
+	 "With --expected, that amount of change counts as usual for these disks from now on.",
 	 "--target --expected --yes --dry-run", 1 | PREVIEWS, command_backup_release},
 	{"backup rm", "VM|REPOSITORY [--target NAME] [--accept-data-loss] [--yes] [--detach] [--dry-run]",
 	 "delete all backups of a deleted VM",
@@ -114,10 +115,11 @@ static const struct command backup_commands[] = {
 	 "  kedge backup files web /sda1/etc\n"
 	 "The contacted node needs libguestfs, which reads the disks in a temporary VM.",
 	 "--target --cluster", 2 | MAY_LACK_LAST, command_backup_files},
-	{"backup fetch", "VM[@POINT] PATH [-f FILE] [--target NAME] [--cluster ID]", "copy one file out of a point",
+	{"backup fetch", "VM[@POINT] PATH [--output FILE] [--target NAME] [--cluster ID]",
+	 "copy one file out of a point",
 	 "  kedge backup fetch web@2026-03-01 /sda1/etc/hosts\n"
 	 "The file is created in the current directory, or as FILE; - is standard output. Nothing is overwritten.",
-	 "-f --target --cluster", 2, command_backup_fetch},
+	 "--output --target --cluster", 2, command_backup_fetch},
 	{"backup export", "VM[@POINT] --node NODE [--target NAME] [--cluster ID]", "serve a point read-only over NBD",
 	 "The disks are served as vda, vdb and so on, on a socket of NODE, until kedge job cancel.",
 	 "--node --target --cluster", 1, command_backup_export},

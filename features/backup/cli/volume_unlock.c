@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The command `kedge volume unlock`, which makes a volume usable although its restore is incomplete. */
+ * The command `kedge volume abandon-restore`, which makes a volume usable although its restore is incomplete. */
 
 #include "features/backup/cli/backup.h"
 

@@ -31,7 +31,8 @@ static const struct command catalog_commands[] = {
 
 static const struct cli_group groups[] = {{catalog_commands, .before = "image ls"}, {0}};
 static const struct cli_option options[] = {{.name = "--mirror", .has_value = true}, {0}};
-static const struct cli_section sections[] = {{"Import and export", " ova-import container-registry "}, {0}};
+static const struct cli_section sections[] = {
+	{"Import and export", " ova-import "}, {"Containers", " container-registry "}, {0}};
 static const struct cli_kind kinds[] = {{&import_kind, .columns = {"state"}}, {0}};
 
 const struct cli_feature builds_cli[] = {{.groups = groups, .options = options, .sections = sections, .kinds = kinds}};

@@ -32,7 +32,7 @@ int convert_run(struct err *e)
 {
 	static const char vmx[] = "displayName = \"upload\"\nmemsize = \"1024\"\n"
 				  "sata0:0.present = \"TRUE\"\nsata0:0.fileName = \"" DISK "\"\n";
-	const char *argv[] = {"kedge-convert", "import", VMX, "--to", ".", NULL};
+	const char *argv[] = {"kedge-convert", "import", VMX, "--output", ".", NULL};
 	int rc;
 
 	if (rename(BUILD_UPLOAD, DISK) < 0)

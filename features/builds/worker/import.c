@@ -25,7 +25,7 @@ static int convert(const struct build_spec *spec, const char *step, struct err *
 
 	CHECK((step ? setenv(NODE_IMPORT_STEP, step, 1) : unsetenv(NODE_IMPORT_STEP)) == 0);
 	if (!step) {
-		argv[n++] = "--to";
+		argv[n++] = "--output";
 		argv[n++] = ".";
 	}
 	if (spec->networks[0]) {

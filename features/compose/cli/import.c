@@ -127,7 +127,7 @@ static int check_options(const struct args *args, struct err *e)
 	    option_value(args, "--parameters"))
 		return err_set(e, -EINVAL,
 			       "a Compose file takes only --name, --address, --override, --env-file, --profile, "
-			       "--data, --restart, --overwrite, --encrypt, --decrypt, --rollout and --to");
+			       "--data, --restart, --overwrite, --encrypt, --decrypt, --rollout and --output");
 	if (args->address && inet_pton(AF_INET, stack_rollout_address(args), &address) != 1)
 		return err_set(e, -EINVAL, "--address must be an IPv4 address, such as 192.168.1.80");
 	if (args->name && !name_is_valid(args->name))
@@ -248,14 +248,15 @@ static int deliver(struct compose *c, const struct args *args, struct err *e)
 	comments = text.len;
 	if (!args->dry_run) {
 		azure_write_yaml(c->documents, &text);
-		rc = write_documents(args->to, &text, e);
+		rc = write_documents(args->output, &text, e);
 		text.len = comments;
 	}
 	hide_secrets(c->documents);
 	if (args->dry_run)
 		azure_write_yaml(c->documents, &text);
 	else
-		buf_printf(&text, "Review the documents, and run: kedge apply -f %s/" DOCUMENTS_FILE "\n", args->to);
+		buf_printf(&text, "Review the documents, and run: kedge apply -f %s/" DOCUMENTS_FILE "\n",
+			   args->output);
 	if (rc == 0 && args->json) {
 		(void)json_dumpf(result, stdout, JSON_INDENT(2));
 		(void)putchar('\n');
@@ -381,7 +382,7 @@ static int import_stack(const struct args *args, struct err *e)
 
 	if (rc == 0 && option_value(args, "--rollout"))
 		rc = convert(&c, e) < 0 ? e->code : stack_to_rollout(&c, args, e);
-	else if (rc == 0 && (args->to || args->dry_run))
+	else if (rc == 0 && (args->output || args->dry_run))
 		rc = convert(&c, e) < 0 ? e->code : deliver(&c, args, e);
 	else if (rc == 0)
 		rc = apply(&c, args, e);

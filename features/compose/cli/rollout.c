@@ -241,8 +241,8 @@ static int read_old(const struct args *args, const char *name, struct buf *ret, 
 	char path[PATH_MAX];
 	int rc;
 
-	if (args->to) {
-		(void)snprintf(path, sizeof path, "%s/" ROLLOUT_FILE, args->to);
+	if (args->output) {
+		(void)snprintf(path, sizeof path, "%s/" ROLLOUT_FILE, args->output);
 		return access(path, F_OK) == 0 ? file_read(path, YAML_BYTES_MAX, ret, e) : 0;
 	}
 	rc = args->dry_run ? 0 : edit_fetch((struct args[]){*args}, FLEET_ROLLOUT_KIND, name, ret, e);
@@ -257,19 +257,19 @@ static int deliver(const struct args *args, const struct buf *rollout, struct bu
 		return fwrite(rollout->data, 1, rollout->len, stdout) == rollout->len
 			       ? 0
 			       : err_set(e, -EIO, "write the standard output");
-	if (!args->to) {
+	if (!args->output) {
 		buf_printf(secrets, "%s", secrets->len > 0 ? "---\n" : "");
 		buf_append(secrets, rollout->data, rollout->len);
 		applying.address = NULL;
 		return edit_apply(&applying, "<rollout>", secrets, e);
 	}
-	if (write_file(args->to, ROLLOUT_FILE, rollout, 0644, e) < 0 ||
-	    (secrets->len > 0 && write_file(args->to, SECRETS_FILE, secrets, 0600, e) < 0))
+	if (write_file(args->output, ROLLOUT_FILE, rollout, 0644, e) < 0 ||
+	    (secrets->len > 0 && write_file(args->output, SECRETS_FILE, secrets, 0600, e) < 0))
 		return e->code;
 	if (args->json)
 		(void)printf("{\"has_secrets\": %s}\n", secrets->len > 0 ? "true" : "false");
 	else
-		(void)printf("wrote %s/" ROLLOUT_FILE "%s\n", args->to,
+		(void)printf("wrote %s/" ROLLOUT_FILE "%s\n", args->output,
 			     secrets->len > 0 ? "; apply " SECRETS_FILE " first, and keep it out of git" : "");
 	return 0;
 }

@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static void add_reading(struct table *t, const struct msgpack_object *device, const char *key, const char *unit)
 {
@@ -15,6 +16,20 @@ static void add_reading(struct table *t, const struct msgpack_object *device, co
 		table_cell(t, "%" PRIu64 "%s", value, unit);
 	else
 		table_cell(t, "-");
+}
+
+static void print_errors_of_pools(const struct msgpack_object *pools)
+{
+	const struct msgpack_object *pool;
+	char name[NAME_BYTES_MAX], state[NAME_BYTES_MAX];
+
+	for (size_t i = 0; (pool = unpack_at(pools, i)); i++)
+		if (number_of(pool, "errors"))
+			(void)printf("errors in pool %s: %" PRIu64 "%s\n", text_of(pool, "name", name, sizeof name),
+				     number_of(pool, "errors"),
+				     strcmp(text_of(pool, "state", state, sizeof state), "failing") == 0
+					     ? " (the disk keeps failing)"
+					     : "");
 }
 
 static void print_report(const struct msgpack_object *report)
@@ -43,6 +58,7 @@ static void print_report(const struct msgpack_object *report)
 	table_print(&t, "");
 	(void)printf("\nerrors in replicas: %" PRIu64 "%s\n", number_of(report, "errors"),
 		     flag_of(report, "is_failing") ? " (the disk keeps failing)" : "");
+	print_errors_of_pools(unpack_key(report, "pools"));
 	if (unchecked)
 		(void)printf("checksums: missing for up to %" PRIu64 " MiB\n", ((unchecked - 1) >> 20) + 1);
 	else
@@ -77,7 +93,7 @@ static int node_disks(const struct args *args, struct err *e)
 static const struct command disk_commands[] = {
 	{"node disks", "[NODE] [--clear [--dry-run]]", "show the health of a node's disks",
 	 "The health is unknown without smartmontools, and for disks without SMART. --clear resets the count\n"
-	 "of errors, so that a node whose disk kept failing gets replicas again.",
+	 "of errors of every pool, so that a disk that kept failing gets replicas again.",
 	 "--clear --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, node_disks},
 	{"node discard-kept", "NODE --accept-data-loss [--dry-run]",
 	 "erase the kept replicas of a node (discards data)",

@@ -13,13 +13,13 @@ static const struct command key_provider_commands[] = {
 
 static const struct command encryption_commands[] = {
 	{"encryption enable",
-	 "PROVIDER[,PROVIDER...]... [--new-volumes encrypted|plain] [-f FILE] [--no-wait] [--yes] [--dry-run]",
+	 "PROVIDER[,PROVIDER...]... [--new-volumes encrypted|plain] [--output FILE] [--no-wait] [--yes] [--dry-run]",
 	 "encrypt the state, the keys and new volumes on every node",
 	 "  kedge encryption enable tpm tang-site,vault-hq\n"
 	 "Each argument is a group of key providers. After a reboot, a node needs one provider of every\n"
 	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.\n"
 	 "With --new-volumes plain, only the volumes that set encrypted: true are encrypted.",
-	 "--new-volumes -f --no-wait --yes --dry-run", 1 | MAY_LACK_REST | PREVIEWS, command_encryption_enable},
+	 "--new-volumes --output --no-wait --yes --dry-run", 1 | MAY_LACK_REST | PREVIEWS, command_encryption_enable},
 	{"encryption status", "[--stale]", "show whether each node is encrypted and could unlock", "", "--stale", 0,
 	 command_encryption_status},
 	{"encryption unlock", "[-f FILE]", "unlock this machine's node with the recovery key",
@@ -30,10 +30,10 @@ static const struct command encryption_commands[] = {
 	 "Run it after rotating a provider's key, and retire the old key only after it has succeeded. It\n"
 	 "also makes the nodes try a rejected credential once more.",
 	 "--no-wait", 0, command_encryption_rewrap},
-	{"encryption recovery-key", "[-f FILE] [--no-wait] [--yes] [--dry-run]", "replace the recovery key",
+	{"encryption recovery-key", "[--output FILE] [--no-wait] [--yes] [--dry-run]", "replace the recovery key",
 	 "The new key is printed once, or written to FILE. A node that is down needs the old key until it\n"
 	 "has returned.",
-	 "-f --no-wait --yes --dry-run", PREVIEWS, command_encryption_recovery_key},
+	 "--output --no-wait --yes --dry-run", PREVIEWS, command_encryption_recovery_key},
 	{0},
 };
 

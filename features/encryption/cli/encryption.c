@@ -365,19 +365,19 @@ static int save_key(const char *path, const char *text, const char *id, struct e
 
 static int show_key(const struct args *args, const struct recovery_key *key, const char *id, struct err *e)
 {
-	bool has_file = args->file && strcmp(args->file, "-") != 0;
+	bool has_file = args->output && strcmp(args->output, "-") != 0;
 	char text[RECOVERY_TEXT_BYTES];
 	int rc;
 
 	recovery_format(key, text);
-	rc = has_file ? save_key(args->file, text, id, e) : 0;
+	rc = has_file ? save_key(args->output, text, id, e) : 0;
 	if (rc == 0 && args->json && has_file)
 		(void)printf("{\"recovery_key_id\": \"%s\"}\n", id);
 	else if (rc == 0 && args->json)
 		(void)printf("{\"recovery_key_id\": \"%s\", \"recovery_key\": \"%s\"}\n", id, text);
 	else if (rc == 0 && has_file)
 		(void)printf("The recovery key %s is in %s. Move that file off the nodes and the site.\n\n", id,
-			     args->file);
+			     args->output);
 	else if (rc == 0)
 		(void)printf("Recovery key %s:\n\n    %s\n\nIt is not shown again. Store it away from the site.\n\n",
 			     id, text);
@@ -399,8 +399,8 @@ static int try_new_key(const struct args *args, const struct encryption_policy_s
 		 : create_policy(&plain, policy, true, e);
 	if (rc < 0 || !args->previews)
 		return rc;
-	if (args->file && strcmp(args->file, "-") != 0 && dry_run_create_file(args->file) < 0)
-		return refuse_file(args->file, e);
+	if (args->output && strcmp(args->output, "-") != 0 && dry_run_create_file(args->output) < 0)
+		return refuse_file(args->output, e);
 	return dry_run_report_one(
 		args, old ? "replace" : "restart", ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME,
 		old ? "gets a new recovery key; the old one no longer unlocks the nodes"

@@ -247,7 +247,7 @@ static int command_availability(const struct args *args, struct err *e)
 	return ask_and_print(args, "availability.report",
 			     ARGS(ARG_IF(args->n_words > 0, ARG_STR("vm", args->words[0])),
 				  ARG_STR("month", option_value(args, "--month")),
-				  ARG_STR("target", option_value(args, "--target"))),
+				  ARG_STR("target", option_value(args, "--availability-target"))),
 			     option_flag(args, "--csv") ? print_availability_csv : print_availability, e);
 }
 
@@ -263,10 +263,11 @@ static const struct command incident_commands[] = {
 	 "  kedge incident note 5 \"rebooted after an update\" --planned\n"
 	 "A planned incident does not count as downtime. The availability report lists the note and its author.",
 	 "--planned --unplanned --dry-run", 2 | PREVIEWS, command_incident_note},
-	{"availability", "[VM] [--month YYYY-MM] [--target PERCENT] [--csv]", "report the availability of VMs by month",
+	{"availability", "[VM] [--month YYYY-MM] [--availability-target PERCENT] [--csv]",
+	 "report the availability of VMs by month",
 	 "The default is every VM in the current month, or every month of the named VM.\n"
 	 "  kedge availability --month 2026-11 --csv >november.csv",
-	 "--month --target --csv --stale", 1 | MAY_LACK_LAST, command_availability},
+	 "--month --availability-target --csv --stale", 1 | MAY_LACK_LAST, command_availability},
 	{0},
 };
 

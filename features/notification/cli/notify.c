@@ -47,7 +47,7 @@ static const struct command notification_commands[] = {
 
 static const struct cli_group cli_groups[] = {{notification_commands, .before = "key-provider test"}, {0}};
 
-static const struct cli_section cli_sections[] = {{"Cluster", " notify notification "}, {0}};
+static const struct cli_section cli_sections[] = {{"Monitoring", " notify notification "}, {0}};
 
 const struct cli_feature notification_cli[] = {{
 	.groups = cli_groups,

@@ -340,7 +340,7 @@ static int command_usage(const struct args *args, struct err *e)
 		      ARGS(ARG_STR("month", args->n_words ? args->words[0] : NULL),
 			   ARG_STR("since", option_value(args, "--since")),
 			   ARG_STR("before", option_value(args, "--before")), ARG_STR("by", option_value(args, "--by")),
-			   ARG_STR("target", option_value(args, "--target"))),
+			   ARG_STR("target", option_value(args, "--availability-target"))),
 		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -358,11 +358,12 @@ static const struct command planning_commands[] = {
 	 "--apply --cancel --no-wait", 0, command_balance},
 	{"advise", "", "list oversized, starved and idle VMs, and unused volumes and images",
 	 "Changes nothing. Each finding comes with the command that resolves it.", "", 0, command_advise},
-	{"usage", "[YYYY-MM | --since DATE [--before DATE]] [--by project|label:NAME] [--target PERCENT] [--csv]",
+	{"usage",
+	 "[YYYY-MM | --since DATE [--before DATE]] [--by project|label:NAME] [--availability-target PERCENT] [--csv]",
 	 "report resource hours, cost and availability",
 	 "  kedge usage 2026-11 --by label:team --csv >november.csv\n"
 	 "The default is the current month, by project. Dates are YYYY-MM-DD in UTC.",
-	 "--since --before --by --target --csv", 1 | MAY_LACK_LAST, command_usage},
+	 "--since --before --by --availability-target --csv", 1 | MAY_LACK_LAST, command_usage},
 	{0},
 };
 
@@ -374,7 +375,7 @@ static const struct cli_option cli_options[] = {
 	{.name = "--by", .has_value = true, .before = "--size"},
 	{.name = "--since", .has_value = true, .before = "--copies"},
 	{.name = "--before", .has_value = true, .before = "--copies"},
-	{.name = "--target", .has_value = true, .before = "--configuration"},
+	{.name = "--availability-target", .has_value = true, .before = "--configuration"},
 	{0},
 };
 

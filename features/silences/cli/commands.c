@@ -142,7 +142,7 @@ static const struct command alert_commands[] = {
 
 static const struct cli_group groups[] = {{alert_commands, .before = "notify test"}, {0}};
 
-static const struct cli_section sections[] = {{"Cluster", " alert "}, {0}};
+static const struct cli_section sections[] = {{"Monitoring", " alert "}, {0}};
 
 static const struct cli_option options[] = {
 	{.name = "--for", .has_value = true},

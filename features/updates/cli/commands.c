@@ -272,13 +272,14 @@ static int confirm(const struct args *args, struct err *e)
 
 static int begin(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	bool is_return = args->to && strcmp(args->to, "previous") == 0;
+	const char *version = option_value(args, "--to-version");
+	bool is_return = version && strcmp(version, "previous") == 0;
 	char previous[NAME_BYTES_MAX];
 	int rc = confirm(args, e);
 
 	if (rc == 0 && is_return)
 		rc = find_previous(args, previous, e);
-	return rc < 0 ? rc : start(args, is_return ? previous : args->to, answer, e);
+	return rc < 0 ? rc : start(args, is_return ? previous : version, answer, e);
 }
 
 static void print_next_run(const struct msgpack_object *status)
@@ -341,15 +342,15 @@ static const struct command update_commands[] = {
 	{"node versions", "[--refresh]", "show the software and pending updates of the nodes",
 	 "Nodes fetch the list of updates daily; --refresh fetches it now.", "--refresh", 0, node_versions},
 	{"node update",
-	 "NODE|--all [--to VERSION] [--schedule TIMES] [--window WINDOW] [--allow-restart] [--deadline 2h] "
+	 "NODE|--all [--to-version VERSION] [--schedule TIMES] [--window WINDOW] [--allow-restart] [--deadline 2h] "
 	 "[--no-wait] [--yes] [--dry-run]",
 	 "update the operating system and Kedge, node by node",
 	 "VMs migrate live, and the update stops at the first failure. --allow-restart proceeds although VMs\n"
 	 "or the quorum are interrupted. The command applies the host-update '" MANUAL "'. To cancel it:\n"
 	 "  kedge host-update rm " MANUAL "\n"
 	 "With --schedule, it applies the host-update '" SCHEDULED "', which runs at those times instead of now.\n"
-	 "--to previous returns nodes with the host image to the version that they ran before.",
-	 "--all --to --schedule --window --allow-restart --deadline --no-wait --yes --dry-run",
+	 "--to-version previous returns nodes with the host image to the version that they ran before.",
+	 "--all --to-version --schedule --window --allow-restart --deadline --no-wait --yes --dry-run",
 	 1 | MAY_LACK_LAST | PREVIEWS, node_update},
 	{"node logs", "NODE [kedge|updates|kernel|system] [--limit 200]", "print the end of a node's journal",
 	 "The default is the log of Kedge's services. Through a hub:\n"
@@ -361,6 +362,7 @@ static const struct command update_commands[] = {
 static const struct cli_group groups[] = {{update_commands, .before = "node reboot"}, {0}};
 static const struct cli_option options[] = {{.name = "--refresh"},
 					    {.name = "--window", .has_value = true},
+					    {.name = "--to-version", .has_value = true},
 					    {.name = "--schedule", .has_value = true},
 					    {.name = "--allow-restart"},
 					    {0}};

@@ -58,6 +58,42 @@ class Offline(Case):
             for option in re.findall(r"--[a-z0-9-]+", usage):
                 self.kedge(*command.split(), "--help", option, "1")
 
+    def test_a_terminal_gets_one_aligned_row_for_each_kind(self):
+        master, slave = os.openpty()
+        self.addCleanup(os.close, master)
+        with subprocess.Popen([KEDGE, "help", "--all"], stdout=slave, env=self.env):
+            os.close(slave)
+            shown = self.expect(master, b"man kedge").decode()
+        for text in shown, self.kedge("help", "--all"), self.kedge("backup-target", "--help"):
+            rows = [re.match(r"  kedge \S+( \S+)?  +", row) for row in re.findall(r"^  kedge .*", text, re.M)]
+            self.assertEqual(len({row and row.end() for row in rows} - {None}), 1, text)
+            self.assertNotIn(None, rows)
+            self.assertNotIn("Other commands", text)
+        for kind in {line.split()[0] for line in self.kedge("explain").splitlines()} - {"vm", "volume"}:
+            self.assertEqual(re.findall(r"  kedge %s (ls|show|create|set|rm|VERB) " % kind, shown), ["VERB"], kind)
+        self.assertIn("  kedge backup-target test ", shown)
+
+    def test_the_index_links_to_every_command(self):
+        page = self.kedge("manual", "markdown")
+        links = re.findall(r"\]\(#(kedge-.*?)\)", page.split("## Global options")[0])
+        self.assertCountEqual(links, [words.replace(" ", "-") for words in re.findall(r"^### (.*)", page, re.M)])
+
+    def test_former_names_work_but_are_not_shown(self):
+        for former, now in (("site status", "site power-status"), ("volume resync", "volume wait-sync"),
+                            ("volume unlock", "volume abandon-restore")):
+            self.assertIn("usage: kedge %s " % now, self.kedge(*former.split(), "--help"))
+            self.assertNotIn(former, self.kedge("help", "--all"))
+        options = re.findall(r"^\| `kedge (.*)` with `(.*)` \| `(.*)` \|", self.kedge("manual", "markdown"), re.M)
+        self.assertEqual(len(options), 11)
+        for command, former, now in options:
+            text = self.kedge(*command.split(), former, "x", now + "=y", "--help")
+            self.assertIn(now + " ", text)
+            self.assertNotRegex(text, r"(?<![\w-])%s " % former)
+        for option in "--output", "--to":
+            self.assertIn("/ already exists", self.kedge(option, "/", "support-bundle", code=4))
+        for line in "apply --output x", "vm move a --output n1", "export a -f x.ova", "backup ls --to x":
+            self.assertIn("unknown option", self.kedge(*line.split(), code=INVALID))
+
     def test_messages_use_standard_terms(self):
         for path in (*Path(harness.ROOT).glob("cli/**/*.c"), *Path(harness.ROOT).glob("features/*/cli/*.c")):
             source = re.sub(r"/\*.*?\*/|'\"'", "", path.read_text(), flags=re.DOTALL)
@@ -107,6 +143,7 @@ class Offline(Case):
         while wanted not in seen:
             self.assertTrue(select.select([fd], [], [], 60)[0], seen)
             seen += os.read(fd, 4096)
+        return seen
 
     def test_timeout_with_an_unresponsive_node(self):
         (self.home / "run").mkdir()

@@ -24,8 +24,9 @@ READS = """
     advise, audit verify, backup fetch, backup files, backup key, backup-target test, capacity, completion,
     compliance report, compliance vulnerabilities, diff, encryption status, events, explain, failovers, fleet plan,
     fleet status, get, history, image catalog, key-provider test, list, manual, metrics, node devices,
-    node hardware, node logs, node versions, notify test, schema, simulate fail, site status, site vms, status,
-    support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait, volume resync,
+    node hardware, node logs, node versions, notify test, schema, simulate fail, site power-status, site vms,
+    status, support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait,
+    volume wait-sync,
     availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
     fleet revocations, fleet offered, compliance assess"""
 ADD_OR_START = """

@@ -19,7 +19,7 @@ WAITING = ("--wait", "--no-wait", "--detach")
 # Options of every command. Their fields are given as FIELD=VALUE.
 COMMON = ("dir", "context", "timeout", "project", "site")
 # What these commands require besides their names.
-REQUIRED = {"vm exec": "-- true", "volume export": "--node n1", "volume unlock": "--accept-data-loss",
+REQUIRED = {"vm exec": "-- true", "volume export": "--node n1", "volume abandon-restore": "--accept-data-loss",
             "volume force": "--node n1 --accept-data-loss", "image capture": "--vm nosuch", "export": "--to x.ova",
             "backup export": "--node n1", "snapshot adopt": "--accept-data-loss", "cert pin": "-f n1/pki/node.crt",
             "stack restore": "--target nosuch"}
