@@ -175,6 +175,7 @@
 
 #define FEATURE_LOOKUP_FILES   22 /* backups write lookup files, and an instant restore begins without the index */
 #define FEATURE_REPLACED_DISKS 22 /* an instant rollback replaces the disks of a VM */
+#define FEATURE_POOL_ERRORS    22 /* a node saves the count of errors of each named pool */
 #define FEATURE_COPY_REUSE     22 /* a returning node builds its new copy of the snapshots from its former one */
 
 #endif

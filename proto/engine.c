@@ -213,9 +213,9 @@ TYPE(engine_view_broken, ENGINE_VIEW_BROKEN);
 #undef T
 
 #define T struct engine_pool
-static const struct message_field engine_pool_fields[] = {F(STR, name),     F(U32, state), F(U64, total),
-							  F(U64, free),     F(U64, room),  F(U32, errors),
-							  F(U32, n_unused), F(STR, unused)};
+static const struct message_field engine_pool_fields[] = {F(STR, name),     F(U32, state),  F(U64, total),
+							  F(U64, free),     F(U64, room),   F(U32, errors),
+							  F(U32, n_unused), F(STR, unused), F(U64, identity)};
 TYPE(engine_pool, ENGINE_POOL);
 #undef T
 

@@ -23,15 +23,17 @@ enum pool_state {
 	POOL_DEAD,         /* unreadable or read-only */
 };
 
-/* A named pool, as its engine sees it. */
+/* A named pool, as its engine sees it. kedged adds @errors and POOL_FAILING before it passes this on. */
 struct engine_pool {
 	char name[NAME_BYTES_MAX];
 	uint32_t state;              /* enum pool_state */
 	uint64_t total, free;        /* bytes */
 	uint64_t room;               /* bytes that volumes may take up in all */
-	uint32_t errors;             /* recent bad blocks and failed writes */
+	uint32_t errors;             /* bad blocks and failed writes, if one is recent or the pool is failing */
 	uint32_t n_unused;           /* directories of replicas that no volume uses */
 	char unused[NAME_BYTES_MAX]; /* the first of them */
+	uint64_t identity; /* of the disk that was mounted last; 0: none, or the engine is older and counts errors
+			      itself */
 };
 
 /* All named pools of a node. Never sent by an engine that has had neither those nor unused files. From

@@ -50,6 +50,10 @@ struct feature {
 	/* Add a silence for each of the @n recorded alerts whose messages it withholds (agent/api/alerts/silences.h).
 	 */
 	void (*withhold)(struct api *api, const struct store_alert *alerts, size_t n, struct silences *all);
+	/* Returns the one of the @n alerts in @all that reports the fault of which @alert is a symptom, or NULL. It has
+	 * the same object, and at least the same severity. */
+	const struct store_alert *(*find_cause)(struct api *api, const struct store_alert *alert,
+						const struct store_alert *all, size_t n);
 	void (*collect)(struct api *api, struct buf *out); /* with metric_put() */
 
 	/* The controller. Features open in the order of their list, and close in reverse. */

@@ -33,6 +33,7 @@ kedge_library(host SOURCES
   spawn.c
   strays.c
   volumes.c
+  volumes_health.c
   volumes_local.c
   volumes_submit.c
   LINK kedge_health kedge_lan kedge_node kedge_net kedge_storage ${CMAKE_DL_LIBS})

@@ -33,10 +33,7 @@ static void status_cb(void *ctx, const struct engine_status *m)
 	l->served_at = m->serves ? clock_boottime() : 0;
 	l->was_open |= m->incarnation != 0;
 	l->status = *m;
-	if (!m->pool[0]) { /* the engine judges the other pools */
-		v->health.errors += m->errors;
-		v->health.fastest_sync = engine_faster_sync(v->health.fastest_sync, m->fastest_sync_us);
-	}
+	volumes_note_health(v, m);
 	buf_consume(&l->peers, l->peers.len);
 	buf_append(&l->peers, m->peers.p, m->peers.n);
 	l->status.peers = (struct message_bin){l->peers.data, l->peers.len};
@@ -338,7 +335,7 @@ static void tell_leader(struct volumes *v, usec_t now)
 	for (size_t i = 0; i < v->n_locals; i++)
 		if (v->locals[i]->has_status)
 			message_encode(&engine_status_type, &v->locals[i]->status, &all);
-	buf_append(&all, v->pools.data, v->pools.len);
+	volumes_pack_pools(v, &all);
 	node_set_volumes(v->config.node, all.data, all.len);
 	buf_free(&all);
 }
@@ -468,28 +465,9 @@ void volumes_info(struct volumes *v, struct peer_node_info *ret)
 	ret->engine_unsound = v->link && engine_link_is_unsound(v->link);
 	if (v->link)
 		(void)snprintf(ret->engine_version, sizeof ret->engine_version, "%s", engine_link_version(v->link));
-	ret->disk_fails = v->is_failing;
+	ret->disk_fails = v->verdict.pools[0].is_failing;
 	ret->overcommit = v->config.overcommit;
 	disk_room_info(v->config.dir, is_held(v, &held) ? &held : NULL, ret);
-}
-
-struct volumes_health volumes_take_health(struct volumes *v)
-{
-	struct volumes_health health = v->health;
-
-	v->health = (struct volumes_health){0};
-	for (size_t i = 0; i < v->n_locals; i++) {
-		const struct engine_status *s = &v->locals[i]->status;
-
-		if (s->incarnation)
-			health.unchecked += s->has_checksums ? s->unchecked : s->size;
-	}
-	return health;
-}
-
-void volumes_set_failing(struct volumes *v, bool is_failing)
-{
-	v->is_failing = is_failing;
 }
 
 struct engine_link *volumes_engine(const struct volumes *v)

@@ -8,6 +8,7 @@
 #include "net/net.h"
 #include "agent/node/node.h"
 #include "proto/call.h"
+#include "proto/proto.h"
 
 struct uv_loop_s;
 struct engine_link;
@@ -89,13 +90,28 @@ void volumes_close(struct volumes *v);
 struct volumes *volumes_free(struct volumes *v);
 
 struct volumes_health {
-	uint64_t errors, fastest_sync; /* since the last call; see struct engine_status */
-	uint64_t unchecked;            /* bytes without checksums */
+	struct new_errors {
+		char pool[NAME_BYTES_MAX]; /* "": the default one */
+		uint64_t count;            /* since the last call; 0: this row is unused */
+	} errors[1 + POOLS_MAX];
+	uint64_t fastest_sync; /* in the default pool, since the last call; see struct engine_status */
+	uint64_t unchecked;    /* bytes without checksums */
 };
 
-/* [loop] What the engine has seen of its disk; and the verdict on that, for volumes_info(). */
+/* What follows from the errors of each pool. The first row is the default pool. */
+struct volumes_verdict {
+	struct pool_verdict {
+		char pool[NAME_BYTES_MAX];
+		uint64_t identity; /* of the disk that it applies to, as in struct engine_pool */
+		uint32_t errors;   /* likewise */
+		bool is_failing;
+	} pools[1 + POOLS_MAX];
+};
+
+/* [loop] Returns what the engine has seen of its disks. */
 struct volumes_health volumes_take_health(struct volumes *v);
-void volumes_set_failing(struct volumes *v, bool is_failing);
+/* [loop] Sets the verdict that the node's reports to the leader carry. */
+void volumes_set_verdict(struct volumes *v, const struct volumes_verdict *verdict);
 
 /* [any loop, with its own store] The key of the encrypted volume @id. False: the cluster has no data key. */
 bool volumes_derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES]);

@@ -51,12 +51,18 @@ struct volumes {
 	bool behind;      /* something could not be told: the socket is full */
 	usec_t next_tell, again_at;
 	unsigned n_in_flight;
-	bool has_deferred, is_failing, owes_pools;
+	bool has_deferred, owes_pools;
 	bool knows_owner; /* the engine has got engine_pools.owner */
 	bool was_current; /* the state, at some time since kedged started */
 	struct volumes_health health;
+	struct volumes_verdict verdict;
 	struct buf pools; /* struct engine_pool, one after the other */
 };
+
+/* volumes_health.c */
+void volumes_note_health(struct volumes *v, const struct engine_status *m);
+/* Appends the engine's report of its pools to @ret, with the verdict on each. */
+void volumes_pack_pools(const struct volumes *v, struct buf *ret);
 
 /* volumes_local.c */
 struct local *volumes_local(const struct volumes *v, const char *id); /* NULL: it has no replica here */

@@ -139,14 +139,14 @@ void core_take_volumes_health(const struct core *core, struct volumes_health *re
 	core_call(core, take_health_cb, &(struct health_query){core, ret});
 }
 
-static void set_failing_cb(void *api KEDGE_UNUSED, void *arg)
+static void set_verdict_cb(void *api KEDGE_UNUSED, void *arg)
 {
 	struct query *q = arg;
 
-	volumes_set_failing(q->core->volumes, *(const bool *)q->input);
+	volumes_set_verdict(q->core->volumes, q->input);
 }
 
-void core_set_volumes_failing(const struct core *core, bool is_failing)
+void core_set_volumes_verdict(const struct core *core, const struct volumes_verdict *verdict)
 {
-	core_call(core, set_failing_cb, &(struct query){.core = core, .input = &is_failing});
+	core_call(core, set_verdict_cb, &(struct query){.core = core, .input = verdict});
 }

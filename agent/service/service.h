@@ -8,6 +8,7 @@
 
 struct uv_work_s;
 struct volumes_health;
+struct volumes_verdict;
 
 /* Modules that only the core loop may use. */
 struct core {
@@ -28,9 +29,9 @@ bool core_serves_volume(const struct core *core, const struct store_volume *row)
 void core_begin_mark(const struct core *core, const struct mark_request *request, marks_done done, void *ctx);
 /* 0, or @code with the reason why a view of the recent mark @id broke. */
 int core_check_mark(const struct core *core, uint64_t id, int code, struct err *e);
-/* As volumes_take_health() and volumes_set_failing(). */
+/* As volumes_take_health() and volumes_set_verdict(). */
 void core_take_volumes_health(const struct core *core, struct volumes_health *ret);
-void core_set_volumes_failing(const struct core *core, bool is_failing);
+void core_set_volumes_verdict(const struct core *core, const struct volumes_verdict *verdict);
 
 /* ---- work.c ---- */
 

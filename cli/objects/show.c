@@ -290,6 +290,39 @@ static void print_silence(const struct msgpack_object *alert)
 			     text_of(silence, "by", by, sizeof by), text_of(silence, "reason", reason, sizeof reason));
 }
 
+static bool is_symptom(const struct msgpack_object *alert)
+{
+	return unpack_is_str(unpack_key(alert, "symptom_of"));
+}
+
+/* Returns the first of @alerts that @symptom names as its cause, or NULL. */
+static const struct msgpack_object *cause_of(const struct msgpack_object *alerts, const struct msgpack_object *symptom)
+{
+	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
+	const struct msgpack_object *a;
+
+	(void)text_of(symptom, "symptom_of", code, sizeof code);
+	(void)text_of(symptom, "object", object, sizeof object);
+	for (size_t i = 0; code[0] && (a = unpack_at(alerts, i)); i++)
+		if (has_text(a, "code", code) && has_text(a, "object", object) && !is_symptom(a))
+			return a;
+	return NULL;
+}
+
+static void print_symptoms(const struct msgpack_object *alerts, const struct msgpack_object *cause)
+{
+	char text[MESSAGE_BYTES];
+	const struct msgpack_object *a;
+
+	for (size_t i = 0; (a = unpack_at(alerts, i)); i++) {
+		if (!is_symptom(a) || cause_of(alerts, a) != cause)
+			continue;
+		(void)printf("    symptom: %s", text_of(a, "text", text, sizeof text));
+		(void)text_of(a, "remedy", text, sizeof text);
+		(void)printf("%s%s\n", text[0] ? ": " : "", text);
+	}
+}
+
 /* A guest that is within its time to boot is no problem yet, but all is not well either. */
 static void print_verdict(const struct msgpack_object *s)
 {
@@ -322,9 +355,12 @@ static void print_problems(const struct args *args, const struct msgpack_object 
 	}
 	(void)printf("\nwhat is wrong:\n");
 	for (size_t i = 0, shown = 0; i < unpack_count(problems); i++) { /* each has its alert at the same place */
+		if (is_symptom(unpack_at(alerts, i)))
+			continue;
 		(void)text_of(unpack_at(alerts, i), "remedy", remedy, sizeof remedy);
 		(void)printf("  - %s%s%s\n", text_copy(unpack_at(problems, i), text, sizeof text),
 			     remedy[0] ? "\n    " : "", remedy);
+		print_symptoms(alerts, unpack_at(alerts, i));
 		print_silence(unpack_at(alerts, i));
 		if (has_text(unpack_at(alerts, i), "code", "vm-not-responding") && shown++ < CONSOLES_SHOWN)
 			print_last_lines(args, text_of(unpack_at(alerts, i), "object", text, NAME_BYTES_MAX));
@@ -333,16 +369,33 @@ static void print_problems(const struct args *args, const struct msgpack_object 
 		(void)printf("%s\n", wording_of(may_fail));
 }
 
+static void print_for_check(const struct msgpack_object *alerts, const struct msgpack_object *a)
+{
+	char text[MESSAGE_BYTES];
+
+	(void)printf("  %s", text_of(a, "text", text, sizeof text));
+	if (!has_text(a, "code", "volume-degraded") &&
+	    text_of(a, "since", text, sizeof text)[0]) /* its text has the time */
+		(void)printf(", since %s", time_localize(text, sizeof text));
+	if (text_of(a, "remedy", text, sizeof text)[0])
+		(void)printf(": %s", text);
+	(void)printf("\n");
+	print_symptoms(alerts, a);
+	print_silence(a);
+}
+
 static int check(const struct msgpack_object *s, bool quiet)
 {
-	const struct msgpack_object *alerts = unpack_key(s, "alerts");
-	char text[MESSAGE_BYTES], severity[16];
-	size_t n = unpack_count(alerts);
-	int code = n ? CHECK_WARNING : CHECK_OK;
+	const struct msgpack_object *alerts = unpack_key(s, "alerts"), *a;
+	int code = unpack_count(alerts) ? CHECK_WARNING : CHECK_OK;
+	char text[MESSAGE_BYTES];
+	size_t n = 0;
 
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(text_of(unpack_at(alerts, i), "severity", severity, sizeof severity), "critical") == 0)
+	for (size_t i = 0; (a = unpack_at(alerts, i)); i++) {
+		n += !is_symptom(a);
+		if (has_text(a, "severity", "critical"))
 			code = CHECK_CRITICAL;
+	}
 	if (quiet)
 		return code;
 	(void)text_of(s, "may_fail", text, sizeof text);
@@ -350,20 +403,9 @@ static int check(const struct msgpack_object *s, bool quiet)
 		print_verdict(s);
 	else
 		(void)printf("%zu problem%s.%s%s\n", n, n == 1 ? "" : "s", text[0] ? " " : "", wording_of(text));
-	for (size_t i = 0; i < n; i++) {
-		const struct msgpack_object *a = unpack_at(alerts, i);
-
-		bool is_dated;
-
-		(void)printf("  %s", text_of(a, "text", text, sizeof text));
-		is_dated = strcmp(text_of(a, "code", text, sizeof text), "volume-degraded") == 0; /* in its text */
-		if (!is_dated && text_of(a, "since", text, sizeof text)[0])
-			(void)printf(", since %s", time_localize(text, sizeof text));
-		if (text_of(a, "remedy", text, sizeof text)[0])
-			(void)printf(": %s", text);
-		(void)printf("\n");
-		print_silence(a);
-	}
+	for (size_t i = 0; (a = unpack_at(alerts, i)); i++)
+		if (!is_symptom(a))
+			print_for_check(alerts, a);
 	return code;
 }
 

@@ -168,8 +168,10 @@ static void add_array(struct disk_devices *all, const char *dir)
 
 		state[0] = '\0';
 		read_label(dirname(members.gl_pathv[i]), "state", state);
-		if (d && strstr(state, "faulty"))
-			disk_judge(d, DISK_FAILED, "has failed in the array %s", array->name);
+		if (!d || !strstr(state, "faulty"))
+			continue;
+		disk_judge(d, DISK_FAILED, "has failed in the array %s", array->name);
+		memcpy(d->failed_in, array->name, sizeof d->failed_in);
 	}
 	globfree(&members);
 }

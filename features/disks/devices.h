@@ -17,6 +17,7 @@ struct disk_device {
 	bool has_volumes, has_state; /* their file system is on it */
 	enum disk_state state;
 	char problem[100];
+	char failed_in[32];              /* the md array that has marked it as faulty, or "" */
 	int64_t readings[DISK_READINGS]; /* -1: unknown */
 	usec_t checked_at;               /* by smartctl, on clock_boottime(); 0: never */
 };

@@ -207,6 +207,11 @@ static void print_alerts(const struct notice *n, struct buf *ret)
 	for (size_t i = 0; i < n->firing.n; i++)
 		if (!n->firing.v[i].is_folded)
 			print_firing(&n->firing.v[i], ret);
+	for (size_t i = 0; i < n->firing.n; i++)
+		if (n->firing.v[i].is_symptom) {
+			print_alert("symptom", &n->firing.v[i], ret);
+			n_folded--;
+		}
 	if (n_folded > 0)
 		buf_printf(ret, "\n%zu warning%s about replicas and failover follow%s from that.\n", n_folded,
 			   n_folded > 1 ? "s" : "", n_folded > 1 ? "" : "s");

@@ -21,6 +21,7 @@ struct notice_alert {
 	const char *kind;        /* of the object, or NULL */
 	char vm[NAME_BYTES_MAX]; /* that it affects, or "" */
 	bool is_folded;          /* it follows from an earlier one, and the text only counts it */
+	bool is_symptom;         /* it is folded, but the text has a line for it */
 	char console[SAMPLE_CONSOLE_BYTES];
 };
 

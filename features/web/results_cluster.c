@@ -182,10 +182,15 @@ static const struct result_key silence[] = {
 };
 
 static const struct result_key alert[] = {
-	{"code", "string", NULL},      {"severity", "warning|critical", NULL},
-	{"object", "string", NULL},    {"text", "string", NULL},
-	{"since", "time|null", NULL},  {"remedy", "string|null", NULL},
-	{"silence?", "Silence", NULL}, {0},
+	{"code", "string", NULL},
+	{"severity", "warning|critical", NULL},
+	{"object", "string", NULL},
+	{"text", "string", NULL},
+	{"since", "time|null", NULL},
+	{"remedy", "string|null", NULL},
+	{"silence?", "Silence", NULL},
+	{"symptom_of?", "string", "the code of the alert that reports the same fault of this object"},
+	{0},
 };
 
 static const struct result_key power_operation[] = {

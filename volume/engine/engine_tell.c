@@ -188,7 +188,6 @@ static void tell_status(struct vol *v, usec_t now)
 	msg.errors = v->health.errors;
 	if (v->step == VOL_OPEN)
 		v->place.has = msg.has;
-	pool_count_errors(v->place.pool, msg.errors, now);
 	memcpy(msg.pool, (v->place.newer ? v->place.newer : v->place.pool)->name, sizeof msg.pool);
 	msg.moved = move_bytes(v, NULL);
 	memcpy(msg.move_problem, v->place.move_problem, sizeof msg.move_problem);

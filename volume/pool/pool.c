@@ -12,13 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PROBE_EVERY    (2 * USEC_PER_SEC)
-#define HUNG_AFTER     (20 * USEC_PER_SEC)
-#define STUCK_AFTER    (5 * USEC_PER_SEC) /* for an engine that is stopping */
-#define DEAD_AFTER     2                  /* probes */
-#define FAILING_ERRORS 32
-#define FORGET_AFTER   (24 * 3600 * USEC_PER_SEC) /* without an error */
-#define MARGIN_MAX     (512ULL << 20)             /* which is promised to no volume */
+#define PROBE_EVERY (2 * USEC_PER_SEC)
+#define HUNG_AFTER  (20 * USEC_PER_SEC)
+#define STUCK_AFTER (5 * USEC_PER_SEC) /* for an engine that is stopping */
+#define DEAD_AFTER  2                  /* probes */
+#define MARGIN_MAX  (512ULL << 20)     /* which is promised to no volume */
 
 /* ---- the list ---- */
 
@@ -140,8 +138,6 @@ static void set_state(struct pool *p, enum pool_state state)
 	bool has_returned = pool_is_usable(state) && !pool_is_usable(p->state), is_new = state != p->state;
 
 	p->state = state;
-	if (state == POOL_UNMOUNTED) /* the next disk starts without errors */
-		p->errors = 0;
 	for (struct vol *v = p->g->vols; v; v = v->next)
 		notify(v, p, has_returned);
 	if (!is_new)
@@ -149,12 +145,6 @@ static void set_state(struct pool *p, enum pool_state state)
 	errands_begin(p);
 	log_info("pool %s is %s", pool_shown(p->name), pool_state_name(state));
 	pools_tell(p->g);
-}
-
-void pool_count_errors(struct pool *p, uint32_t errors, usec_t now)
-{
-	p->errors += errors;
-	p->error_at = errors ? now : p->error_at;
 }
 
 /* Replicas are sparse: what they take up already is part of what they were promised. */
@@ -178,7 +168,7 @@ void pools_tell(struct engine *g)
 					  .total = p->size.total,
 					  .free = p->size.free,
 					  .room = room_of(p),
-					  .errors = p->errors,
+					  .identity = p->identity,
 					  .n_unused = p->unused.n};
 
 		if (!p->is_listed)
@@ -233,11 +223,8 @@ static void probe_done(struct job *j)
 	}
 	p->is_identified |= x->found.state == POOL_OK;
 	p->failures = x->found.state == POOL_DEAD ? p->failures + 1 : 0;
-	if (clock_boottime() - p->error_at > FORGET_AFTER)
-		p->errors = 0;
 	if (p->workers && (p->failures == 0 || p->failures >= DEAD_AFTER))
-		set_state(p, x->found.state == POOL_OK && p->name[0] && p->errors >= FAILING_ERRORS ? POOL_FAILING
-												    : x->found.state);
+		set_state(p, x->found.state);
 	pool_find_unused(p, clock_boottime());
 	free(x);
 }

@@ -29,9 +29,7 @@ struct pool {
 	uint64_t identity;      /* of the disk that was mounted last */
 	bool is_identified;     /* by this engine */
 	struct errand *errands; /* under way, or waiting for that disk */
-	uint32_t errors;
-	usec_t error_at;
-	struct pool_unused { /* pool_unused.c */
+	struct pool_unused {    /* pool_unused.c */
 		struct unused_files *files;
 		uint32_t n;
 		bool is_scanning;
@@ -101,7 +99,6 @@ void pools_tell(struct engine *g);
 /* Without jobs. Returns how often @closed will be called. */
 unsigned pools_close(struct engine *g, void (*closed)(void *ctx));
 struct pool *pool_named(struct engine *g, const char *name);
-void pool_count_errors(struct pool *p, uint32_t errors, usec_t now);
 /* Why its files cannot be used. False: they can. */
 bool pool_problem(const struct pool *p, char ret[REASON_BYTES_MAX]);
 /* The administrator has removed its mount point. */

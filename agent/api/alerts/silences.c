@@ -47,6 +47,16 @@ node_id_t alert_absent_node(struct api *api, const struct store_alert *alert)
 		       : 0;
 }
 
+const struct store_alert *alert_find_cause(struct api *api, const struct store_alert *alert,
+					   const struct store_alert *all, size_t n)
+{
+	const struct store_alert *cause = NULL;
+
+	FEATURES_WITH (find_cause)
+		cause = cause ? cause : (*f)->find_cause(api, alert, all, n);
+	return cause;
+}
+
 /* ---- in effect ---- */
 
 static bool is_about_outage(const char *code)
@@ -87,6 +97,22 @@ void silences_derive(struct silences *all, const struct store_alert *alert, stru
 	store_silences_add(all, &like);
 }
 
+/* Adds a silence for each of the @n @alerts that is a symptom of a silenced one. */
+static void cover_symptoms(struct api *api, const struct store_alert *alerts, size_t n, struct silences *all)
+{
+	for (size_t i = 0; i < n && all->n > 0; i++) {
+		const struct store_alert *cause = alert_find_cause(api, &alerts[i], alerts, n);
+		const struct silence *silence = cause ? store_silence_of(all, cause->key, cause->severity) : NULL;
+		struct silence terms;
+
+		if (!silence)
+			continue;
+		terms = *silence;
+		memcpy(terms.node, cause->object, sizeof terms.node);
+		silences_derive(all, &alerts[i], terms);
+	}
+}
+
 struct silences silences_in_effect(struct api *api, const struct store_alert *alerts, size_t n)
 {
 	struct silences all = store_silences(api->store, clock_cluster());
@@ -104,6 +130,7 @@ struct silences silences_in_effect(struct api *api, const struct store_alert *al
 			if (alert_follows_from(api, &alerts[k], node))
 				silences_derive(&all, &alerts[k], cause);
 	}
+	cover_symptoms(api, alerts, n, &all);
 	FEATURES_WITH (withhold)
 		(*f)->withhold(api, alerts, n, &all);
 	return all;

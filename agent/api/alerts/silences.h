@@ -11,6 +11,11 @@ bool alert_follows_from(struct api *api, const struct store_alert *alert, node_i
 /* The node that @alert reports as absent, or 0. */
 node_id_t alert_absent_node(struct api *api, const struct store_alert *alert);
 
+/* Returns the one of the @n alerts in @all of which @alert is only a symptom, or NULL. A symptom stays an alert with
+ * its own code for programs. People see it as a line of its cause, whose silence also covers it. */
+const struct store_alert *alert_find_cause(struct api *api, const struct store_alert *alert,
+					   const struct store_alert *all, size_t n);
+
 /* The stored silences without those whose outage is over, and those that follow from the silence of a node or from a
  * feature, for the @n recorded @alerts. The caller free()s v. */
 struct silences silences_in_effect(struct api *api, const struct store_alert *alerts, size_t n);

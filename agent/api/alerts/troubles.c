@@ -490,7 +490,7 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 /* ---- shown ---- */
 
 static void pack_alert(struct pack *p, const struct trouble *t, const struct store_alert *known, size_t n,
-		       const struct silences *silences)
+		       const struct silences *silences, const struct store_alert *cause)
 {
 	const struct silence *silence = store_silence_of(silences, t->key, silence_severity(t, known, n));
 	char since[32] = "";
@@ -505,11 +505,26 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 	pack_kv_str(p, "text", t->text);
 	pack_kv_str(p, "since", since[0] ? since : NULL);
 	pack_kv_str(p, "remedy", t->remedy[0] ? t->remedy : NULL);
+	if (cause)
+		pack_kv_str(p, "symptom_of", alert_code_of_key(cause->key)->code);
 	if (silence) {
 		pack_key(p, "silence");
 		silence_pack(silence, p);
 	}
 	pack_end(p);
+}
+
+/* Returns the @n troubles in @v as they would be recorded. The caller free()s the result. */
+static struct store_alert *as_recorded(const struct trouble *v, size_t n)
+{
+	struct store_alert *alerts = xcalloc(n + 1, sizeof *alerts);
+
+	for (size_t i = 0; i < n; i++) {
+		memcpy(alerts[i].key, v[i].key, sizeof v[i].key);
+		memcpy(alerts[i].object, v[i].object, sizeof v[i].object);
+		alerts[i].severity = v[i].severity;
+	}
+	return alerts;
 }
 
 /* Only the leader knows what may fail. */
@@ -530,12 +545,14 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 	struct store_alert *known = xcalloc(ALERTS_MAX, sizeof *known);
 	size_t n_known = store_alerts(api->store, known, ALERTS_MAX);
 	struct silences silences = silences_in_effect(api, known, n_known);
+	struct store_alert *shown;
 	struct trouble *v;
 	size_t found = troubles_find(api, quorum, &v), n = 0;
 
 	for (size_t i = 0; i < found; i++)
 		if (scope_shows_alert(api, api->caller, v[i].code, v[i].object, v[i].project))
 			v[n++] = v[i];
+	shown = as_recorded(v, n);
 	pack_key(p, "problems");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
@@ -544,10 +561,11 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 	pack_key(p, "alerts");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		pack_alert(p, &v[i], known, n_known, &silences);
+		pack_alert(p, &v[i], known, n_known, &silences, alert_find_cause(api, &shown[i], shown, n));
 	pack_end(p);
 	silences_pack(api, &silences, p);
 	pack_tolerance(api, p);
+	free(shown);
 	free(silences.v);
 	free(known);
 	free(v);

@@ -5,19 +5,15 @@
 
 #include "agent/api/feature.h"
 #include "agent/api/objects/controller.h"
+#include "features/disks/api/error_counts.h"
 #include "features/disks/devices.h"
 
 #define DISKS_EVERY (5 * USEC_PER_SEC)
 
-/* Failed I/O on replicas. It is stored beside them, so that it goes with their disk. */
-struct disk_errors {
-	uint64_t count, last_sec; /* Unix time */
-};
-
 struct disks {
 	struct {
-		struct disk_errors errors, saved;
-		bool is_loaded, must_clear, is_probing;
+		struct error_counts errors;
+		bool must_clear, is_probing;
 		unsigned slow_syncs; /* in a row */
 		usec_t sync, sync_at;
 		uint64_t unchecked; /* bytes without checksums, */
@@ -56,9 +52,15 @@ void disks_probe_step(struct api *api, usec_t now);
 /* evacuation.c */
 void disks_evacuation_step(struct api *api, usec_t now);
 
+/* symptoms.c */
+const struct store_alert *disks_find_cause(struct api *api, const struct store_alert *alert,
+					   const struct store_alert *all, size_t n);
+
 /* monitoring.c */
 extern const struct alert_type disks_alerts[];
 extern const struct metric disks_metrics[];
+void disks_key_of_device(const struct alert_type *code, node_id_t node, const char *device,
+			 char ret[ALERT_KEY_BYTES_MAX]);
 void disks_find_alerts(struct trouble_list *l);
 void disks_collect(struct api *api, struct buf *out);
 

@@ -66,7 +66,7 @@ static int method_clear(struct api *api, const struct msgpack_object *params KED
 
 	d->own.must_clear = true;
 	pack_map(out);
-	pack_kv_u64(out, "cleared", d->own.errors.count);
+	pack_kv_u64(out, "cleared", error_counts_of(&d->own.errors, NULL));
 	pack_end(out);
 	return 0;
 }
@@ -78,7 +78,7 @@ static int method_try_clear(struct api *api, const struct msgpack_object *params
 
 	effect_add(&effects, EFFECT_ERASE, "node", api->name,
 		   "loses its count of %llu disk errors, so that its disk no longer counts as failing",
-		   (unsigned long long)disks_of(api)->own.errors.count);
+		   (unsigned long long)error_counts_of(&disks_of(api)->own.errors, NULL));
 	dry_run_pack(&effects, NULL, out);
 	buf_free(&effects);
 	return 0;
@@ -158,6 +158,7 @@ const struct feature disks_feature[] = {{
 	.alerts = disks_alerts,
 	.metrics = disks_metrics,
 	.find_alerts = disks_find_alerts,
+	.find_cause = disks_find_cause,
 	.collect = disks_collect,
 	.step = step,
 	.close = close_disks,

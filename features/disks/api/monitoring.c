@@ -78,8 +78,8 @@ const struct alert_type disks_alerts[] = {
 			 .severity = ALERT_WARNING,
 			 .cause = "In the last 24 hours, a block in a pool was corrupt or unreadable, or a write "
 				  "failed. After 32 errors it is critical, and replicas leave the pool where they can.",
-			 .remedy =
-				 "check the disk with `kedge node disks NAME`, and replace it if the errors continue"},
+			 .remedy = "check the disk with `kedge node disks NAME`, and replace it if the errors "
+				   "continue; --clear resets the count"},
 	[POOL_LOW] = {.code = "pool-space-low",
 		      .severity = ALERT_WARNING,
 		      .cause = "A pool has less space than its volumes may still take, and less than 10% of it is "
@@ -178,18 +178,25 @@ static bool is_set(const struct msgpack_object *map, const char *key)
 
 /* ---- alerts ---- */
 
+void disks_key_of_device(const struct alert_type *code, node_id_t node, const char *device,
+			 char ret[ALERT_KEY_BYTES_MAX])
+{
+	char instance[NAME_BYTES_MAX];
+
+	(void)snprintf(instance, sizeof instance, "%u-%.32s", node, device);
+	alert_key(code, instance, ret);
+}
+
 static void find_of_device(struct trouble_list *l, const struct store_node *node, struct device_view v)
 {
 	static const int codes[] = {[DISK_WARNING] = WARNING, [DISK_DEGRADED] = DEGRADED, [DISK_FAILED] = FAILED};
-	char instance[NAME_BYTES_MAX];
 	struct trouble *t;
 
 	if (v.state <= DISK_OK)
 		return;
 	t = trouble_add(l, &disks_alerts[codes[v.state]], node->name, "node %s: /dev/%s%s%s%s %s", node->name, v.name,
 			v.serial[0] ? " (serial number " : "", v.serial, v.serial[0] ? ")" : "", v.problem);
-	(void)snprintf(instance, sizeof instance, "%u-%.32s", node->node, v.name);
-	alert_key(t->code, instance, t->key);
+	disks_key_of_device(t->code, node->node, v.name, t->key);
 }
 
 static void find_of_volumes(struct trouble_list *l, const char *node, const struct msgpack_object *report)
@@ -334,18 +341,29 @@ static void find_of_move(struct trouble_list *l, const struct store_volume *v)
 	}
 }
 
+static uint64_t errors_of_named_pool(const struct msgpack_object *report, const char *wanted)
+{
+	const struct msgpack_object *pool;
+	char name[NAME_BYTES_MAX];
+	uint64_t errors = 0;
+
+	for (size_t i = 0; (pool = unpack_at(unpack_key(report, "pools"), i)); i++)
+		if (unpack_str(unpack_key(pool, "name"), name, sizeof name) && strcmp(name, wanted) == 0)
+			(void)unpack_u64(unpack_key(pool, "errors"), &errors);
+	return errors;
+}
+
 /* Errors count until they are cleared. The health of a node that is down is unknown. */
 static bool may_corrupt(struct api *api, const struct store_replica *r)
 {
 	const struct msgpack_object *report = disks_report(api, r->node), *device;
-	struct node_pool pool;
 	uint64_t errors = 0;
 
 	for (size_t i = 0; (device = unpack_at(unpack_key(report, "devices"), i)); i++)
 		errors += view_of(device).state > DISK_OK;
 	if (errors == 0)
 		(void)unpack_u64(unpack_key(report, "errors"), &errors);
-	return errors > 0 || (node_pool(api->node, r->node, r->pool, &pool) && pool.report.errors > 0) ||
+	return errors > 0 || errors_of_named_pool(report, r->pool) > 0 ||
 	       (node_leads(api->node) && method_node_is_down(api, r->node));
 }
 

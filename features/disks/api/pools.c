@@ -167,7 +167,9 @@ void pools_pack_own(struct api *api, struct pack *p)
 	for (size_t i = 1; node_pool_at(api->node, api->self, i, &pool); i++) {
 		pack_map(p);
 		pack_pool(api, api->self, &pool, true, p);
-		pack_kv_u64(p, "errors", pool.report.errors);
+		pack_kv_u64(p, "errors",
+			    pool.report.identity ? error_counts_of(&disks_of(api)->own.errors, pool.report.name)
+						 : pool.report.errors);
 		pack_end(p);
 	}
 	pack_end(p);

@@ -6,23 +6,16 @@
 #include "features/disks/api/disks.h"
 #include "features/disks/api/pools.h"
 
-#include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <uv.h>
 
-#define ERRORS_FILE    "volumes/.errors"
-#define DAY_SECONDS    (24LL * 60 * 60)
-#define FORGET_SECONDS (45 * DAY_SECONDS) /* without an error; a scrub has run by then */
-#define FAILING_ERRORS 32
-#define SMART_AGE_MAX  (3600 * USEC_PER_SEC)
-#define STALL_MAX      (900 * USEC_PER_SEC) /* of background work, until it is an alert */
-#define SLOW_SYNC      USEC_PER_SEC
-#define SLOW_SYNCS     5
-#define SYNC_AGE_MAX   (300 * USEC_PER_SEC)
+#define SMART_AGE_MAX (3600 * USEC_PER_SEC)
+#define STALL_MAX     (900 * USEC_PER_SEC) /* of background work, until it is an alert */
+#define SLOW_SYNC     USEC_PER_SEC
+#define SLOW_SYNCS    5
+#define SYNC_AGE_MAX  (300 * USEC_PER_SEC)
 
 const char *const disk_state_names[] = {"unknown", "ok", "warning", "degraded", "failed"};
 const char *const disk_reading_names[] = {"temperature_celsius", "wear_percent", "bad_sectors"};
@@ -31,76 +24,35 @@ struct probe {
 	uv_work_t work;
 	struct api *api;
 	struct disk_paths paths;
-	bool loads, saves, is_smart_stale;
-	struct disk_errors errors;
+	bool saves_named, is_smart_stale;
+	struct error_counts errors;
 	struct volumes_health engine;
 	struct disk_devices devices;
 };
 
 /* ---- on a worker ---- */
 
-/* Zeroes without the file. */
-static void read_numbers(const char *dir, const char *name, uint64_t *ret, size_t n)
+/* Returns 0 if smartctl has never completed. */
+static usec_t smart_checked_at(const char *dir)
 {
-	char path[PATH_BYTES_MAX + 32], *rest;
+	char path[PATH_BYTES_MAX + 32];
 	struct buf text = {0};
+	uint64_t seconds;
 
-	(void)snprintf(path, sizeof path, "%s/%s", dir, name);
+	(void)snprintf(path, sizeof path, "%s/.checked", dir);
 	if (file_read(path, REASON_BYTES_MAX, &text, NULL) < 0)
 		text.len = 0;
 	buf_append(&text, "", 1);
-	rest = (char *)text.data;
-	for (size_t i = 0; i < n; i++)
-		ret[i] = strtoull(rest, &rest, 10);
+	seconds = strtoull((char *)text.data, NULL, 10);
 	buf_free(&text);
-}
-
-static usec_t smart_checked_at(const char *dir)
-{
-	uint64_t seconds = 0;
-
-	read_numbers(dir, ".checked", &seconds, 1);
 	return seconds * USEC_PER_SEC;
-}
-
-/* A copy of the directory on a new disk has another one. */
-static uint64_t identity_of_volumes(const char *dir)
-{
-	char path[PATH_BYTES_MAX + 32];
-	struct statx st = {0};
-
-	(void)snprintf(path, sizeof path, "%s/volumes", dir);
-	(void)statx(AT_FDCWD, path, 0, STATX_INO | STATX_BTIME, &st);
-	return st.stx_ino ^ (uint64_t)st.stx_btime.tv_sec;
-}
-
-static struct disk_errors load_errors(const char *dir)
-{
-	uint64_t numbers[3] = {0};
-
-	read_numbers(dir, ERRORS_FILE, numbers, ARRAY_LEN(numbers));
-	return numbers[2] == identity_of_volumes(dir) ? (struct disk_errors){numbers[0], numbers[1]}
-						      : (struct disk_errors){0};
-}
-
-static bool save_errors(const char *dir, struct disk_errors errors)
-{
-	char path[PATH_BYTES_MAX + 32], text[REASON_BYTES_MAX];
-
-	(void)snprintf(path, sizeof path, "%s/" ERRORS_FILE, dir);
-	(void)snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", errors.count, errors.last_sec,
-		       identity_of_volumes(dir));
-	return file_replace(path, text, strlen(text), 0600, NULL) == 0;
 }
 
 static void probe_run(uv_work_t *work)
 {
 	struct probe *p = work->data;
 
-	if (p->loads)
-		p->errors = load_errors(p->paths.data_dir);
-	else if (p->saves)
-		p->saves = save_errors(p->paths.data_dir, p->errors);
+	error_counts_sync(&p->errors, p->paths.data_dir, p->saves_named);
 	p->is_smart_stale = p->paths.smart && smart_checked_at(p->paths.smart) + SMART_AGE_MAX < clock_boottime();
 	if (p->is_smart_stale)
 		p->paths.smart = NULL;
@@ -152,6 +104,8 @@ static void pack_device(const struct disk_device *d, struct pack *p)
 	pack_kv_bool(p, "has_state", d->has_state);
 	pack_kv_str(p, "health", disk_state_names[d->state]);
 	pack_text(p, "problem", d->problem);
+	if (d->failed_in[0])
+		pack_kv_str(p, "failed_in", d->failed_in);
 	pack_reading(p, "health_age_sec",
 		     d->checked_at ? (int64_t)((clock_boottime() - d->checked_at) / USEC_PER_SEC) : -1);
 	for (int i = 0; i < DISK_READINGS; i++)
@@ -159,15 +113,11 @@ static void pack_device(const struct disk_device *d, struct pack *p)
 	pack_end(p);
 }
 
-static long long seconds_since(const struct disk_errors *errors)
-{
-	return llabs((long long)(clock_wall() / USEC_PER_SEC - errors->last_sec));
-}
-
 static void pack_report(const struct disks *d, const struct probe *probe, usec_t now, struct pack *p)
 {
 	bool has_sync = d->own.sync_at && now - d->own.sync_at < SYNC_AGE_MAX;
 	bool is_dead = node_own_info(probe->api->node)->disk_is_dead;
+	const struct disk_errors *errors = &d->own.errors.v[0].errors;
 	char holders[REASON_BYTES_MAX];
 
 	pack_map(p);
@@ -175,8 +125,8 @@ static void pack_report(const struct disks *d, const struct probe *probe, usec_t
 	pack_text(p, "volumes_disk", holders);
 	name_holders(&probe->devices, false, holders);
 	pack_text(p, "state_disk", holders);
-	pack_kv_u64(p, "errors", d->own.errors.count);
-	pack_kv_bool(p, "has_recent_errors", d->own.errors.count && seconds_since(&d->own.errors) < DAY_SECONDS);
+	pack_kv_u64(p, "errors", errors->count);
+	pack_kv_bool(p, "has_recent_errors", disk_errors_are_recent(errors, clock_wall() / USEC_PER_SEC));
 	pack_kv_bool(p, "is_failing", d->is_failing || is_dead);
 	pack_kv_bool(p, "is_dead", is_dead);
 	pack_kv_bool(p, "is_unmounted", node_default_is_unmounted(probe->api->node, probe->api->self));
@@ -198,11 +148,8 @@ static void pack_report(const struct disks *d, const struct probe *probe, usec_t
 
 static void account(struct disks *d, const struct volumes_health *engine, bool has_level, usec_t now)
 {
-	if (d->own.must_clear || seconds_since(&d->own.errors) > FORGET_SECONDS)
-		d->own.errors = (struct disk_errors){0};
+	error_counts_add(&d->own.errors, engine, d->own.must_clear, clock_wall() / USEC_PER_SEC);
 	d->own.must_clear = false;
-	if (engine->errors)
-		d->own.errors = (struct disk_errors){d->own.errors.count + engine->errors, clock_wall() / USEC_PER_SEC};
 	if (engine->fastest_sync) {
 		d->own.sync = engine->fastest_sync;
 		d->own.sync_at = now;
@@ -211,7 +158,25 @@ static void account(struct disks *d, const struct volumes_health *engine, bool h
 	if (!has_level || engine->unchecked == 0 || engine->unchecked != d->own.unchecked)
 		d->own.progress_at = now;
 	d->own.unchecked = engine->unchecked;
-	d->is_failing = has_level && d->own.errors.count >= FAILING_ERRORS;
+}
+
+static void judge(struct api *api, bool has_level)
+{
+	struct disks *d = disks_of(api);
+	struct volumes_verdict verdict = error_counts_judge(&d->own.errors, clock_wall() / USEC_PER_SEC);
+
+	d->is_failing = verdict.pools[0].is_failing &= has_level;
+	core_set_volumes_verdict(api->core, &verdict);
+}
+
+static void track_pools(struct api *api, struct error_counts *errors)
+{
+	struct engine_pool pools[POOLS_MAX];
+	size_t n = 0;
+
+	for (const struct engine_pool *pool; n < POOLS_MAX && (pool = node_told_pool(api->node, api->self, n)); n++)
+		pools[n] = *pool;
+	error_counts_track(errors, pools, n);
 }
 
 static void probe_done(uv_work_t *work, int status KEDGE_UNUSED)
@@ -221,16 +186,14 @@ static void probe_done(uv_work_t *work, int status KEDGE_UNUSED)
 	usec_t now = clock_boottime();
 	struct buf report = {0};
 
-	if (p->loads)
-		d->own.errors = p->errors;
-	if (p->loads || p->saves)
-		d->own.saved = p->errors;
-	d->own.is_loaded = true;
+	d->own.errors = p->errors;
 	d->own.is_probing = false;
 	if (!d->is_closed) {
+		bool has_level = store_level(p->api->store) >= FEATURE_DEVICE_HEALTH;
+
 		core_take_volumes_health(p->api->core, &p->engine);
-		account(d, &p->engine, store_level(p->api->store) >= FEATURE_DEVICE_HEALTH, now);
-		core_set_volumes_failing(p->api->core, d->is_failing);
+		account(d, &p->engine, has_level, now);
+		judge(p->api, has_level);
 		pack_report(d, p, now, &(struct pack){.out = &report});
 		disks_publish(p->api, &report);
 	}
@@ -245,16 +208,16 @@ void disks_probe_step(struct api *api, usec_t now)
 
 	if (d->own.is_probing || (now < d->own.next_probe && !d->own.must_clear))
 		return;
-	if (!d->own.is_loaded)
+	if (!d->own.opened_at)
 		d->own.opened_at = now;
+	track_pools(api, &d->own.errors);
 	d->own.next_probe = now + DISKS_EVERY;
 	d->own.is_probing = true;
 	p = xcalloc(1, sizeof *p);
 	*p = (struct probe){.work.data = p,
 			    .api = api,
 			    .paths = {"/sys", api->dir, getenv("KEDGE_SMART_DIR")},
-			    .loads = !d->own.is_loaded,
-			    .saves = memcmp(&d->own.errors, &d->own.saved, sizeof d->own.saved) != 0,
+			    .saves_named = store_level(api->store) >= FEATURE_POOL_ERRORS,
 			    .errors = d->own.errors};
 	CHECK(service_queue_work(api->loop, &p->work, probe_run, probe_done) == 0);
 }

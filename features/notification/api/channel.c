@@ -129,7 +129,8 @@ static bool is_aftermath(const struct channel *c, const struct notice_alerts *fi
 		if (a->is_critical || a->is_folded || !has_key(&c->delivered, a->key))
 			return false;
 		for (size_t i = 0; i < c->delivered.n; i++)
-			has_consequence |= c->delivered.v[i].is_folded && strcmp(c->delivered.v[i].key, a->key) == 0;
+			has_consequence |= c->delivered.v[i].is_folded && !c->delivered.v[i].is_symptom &&
+					   strcmp(c->delivered.v[i].key, a->key) == 0;
 	}
 	return has_consequence;
 }

@@ -2,8 +2,9 @@
  * Selects the alerts that a receiver should know of, so that one cause makes one message.
  *
  * An alert is due when it has lasted for the receiver's delay. The warnings that follow from a node's absence are due
- * with that node's alert. For people, they do not count in the digest, so those that come later cause no further
- * message. And an alert that an incident explains waits for that incident's message, which then carries it. */
+ * with that node's alert, and the symptoms of a fault with their cause. For people, they do not count in the digest, so
+ * those that come later cause no further message. And an alert that an incident explains waits for that incident's
+ * message, which then carries it. */
 #include "features/notification/api/target.h"
 
 #include "features/guest_metrics/api/guest_metrics.h"
@@ -33,6 +34,9 @@ struct overview overview_open(struct api *api)
 			if (!s.causes[i] && alert_follows_from(api, &s.alerts[i], node))
 				s.causes[i] = a;
 	}
+	for (size_t i = 0; i < s.n_alerts; i++)
+		if (!s.causes[i])
+			s.causes[i] = alert_find_cause(api, &s.alerts[i], s.alerts, s.n_alerts);
 	return s;
 }
 
@@ -200,6 +204,8 @@ static void include(struct selection *x, const struct store_alert *a, bool is_fo
 	listed = channel_add_alert(&x->due.notice, a);
 	if (listed) {
 		listed->is_folded = is_folded;
+		listed->is_symptom =
+			is_folded && !alert_absent_node(x->overview->api, x->overview->causes[a - x->overview->alerts]);
 		describe_object(x->overview->api, listed);
 	}
 }
@@ -234,6 +240,7 @@ struct due due_alerts(struct overview *s, struct target *t, const struct inciden
 	struct channel *c = &t->channels[CHANNEL_CLUSTER];
 
 	include_all(&x, ALERT_CRITICAL, false);
+	include_all(&x, ALERT_CRITICAL, true);
 	if (strcmp(t->spec.severity, "critical") != 0) {
 		include_all(&x, ALERT_WARNING, false);
 		include_all(&x, ALERT_WARNING, true);

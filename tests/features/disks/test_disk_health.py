@@ -11,6 +11,8 @@ from unittest import mock
 import bad_sectors
 import disks
 import harness
+import pools
+import test_silences
 
 VM, VOLUME = "till", "till.root"
 NVME = "nvme_smart_health_information_log."
@@ -47,8 +49,8 @@ class Health(unittest.TestCase):
     def wait_alert(self, code, words):
         self.c.wait_for(lambda: words in self.alerts().get(code, ""), 30, code + ": " + words, poll=0.5)
 
-    def corrupt(self, node, blocks):
-        with open(disks.data(self.c, node, VOLUME), "r+b", buffering=0) as data:
+    def corrupt(self, node, blocks, path=None):
+        with open(path or disks.data(self.c, node, VOLUME), "r+b", buffering=0) as data:
             for block in blocks:
                 os.pwrite(data.fileno(), b"rotten", (8 << 20) + (block << 16))
         self.assertEqual(self.c.kedge(1, "volume", "verify", VOLUME)["unrepaired_blocks"], 0)
@@ -66,6 +68,69 @@ class Health(unittest.TestCase):
             self.assertFalse(self.report(2)["is_failing"])
         line = 'kedge_disk_wear_ratio{node="n2",device="%s",serial="S3Z9"} 0.95' % device
         self.c.wait_for(lambda: line in self.c.command(1, "metrics").stdout, 30, line, poll=0.5)
+
+    def create_volume(self, pool):
+        self.c.wait_for(self.c.has_room, 60, "all nodes have reported their disks")
+        self.c.apply(1, "{kind: vm, name: till, memory: 64MiB, run: false, "
+                        "disks: [{name: root, size: 16MiB, pool: %s}]}" % pool)
+        self.c.wait_for(lambda: disks.is_whole(self.c, 1, VOLUME), 60, "both replicas are in sync")
+
+    def test_one_fault_is_one_alert_for_people_and_keeps_its_codes(self):
+        self.begin(harness.NoGuests, 2)
+        c, device, posts = self.c, self.mount(2), test_silences.Case.receiver(self)
+        url = c.kedge(1, "notification", "show", "hook")["spec"]["url"]
+        c.command(1, "notification", "create", "chat", "url=" + url, "format=slack", "delay=0s")
+        self.create_volume("default")
+        self.set_smart(device, {"smart_status.passed": "false"})
+        self.corrupt(2, range(3))
+
+        def sent(key):
+            return [post[key] for post in posts if key in post and ("alerts" in post) == (key == "alerts")]
+
+        def codes():
+            return [alert["code"] for alerts in sent("alerts")[-1:] for alert in alerts]
+
+        c.wait_for(lambda: codes() == ["disk-unhealthy", "disk-errors"], 60, "a program gets both codes")
+        self.assertEqual({a["code"]: a.get("symptom_of") for a in c.status(1)["alerts"]},
+                         {"disk-unhealthy": None, "disk-errors": "disk-unhealthy"})
+        self.assertIn('code="disk-errors"', c.command(1, "metrics").stdout)
+        self.assertRegex(c.command(1, "status").stdout, r"wrong:\n  - .* fails its SMART.*\n.*\n    symptom: .*\(3\)")
+        done = c.command(1, "status", "--check", check=False)
+        self.assertEqual((done.returncode, done.stdout.split(".")[0]), (2, "1 problem"))
+        c.wait_for(lambda: "fails its SMART" in str(sent("text")), 30, "people are told")
+        self.assertNotRegex(sent("text")[-1], r"warning: .* bad blocks|replicas and failover")
+
+        def silenced():
+            return {a["code"] for a in c.status(1)["alerts"] if "silence" in a}
+
+        c.command(1, "alert", "silence", "disk-errors", *test_silences.TERMS)
+        self.assertEqual(silenced(), {"disk-errors"})
+        c.command(1, "alert", "unsilence", "disk-errors")
+        c.command(1, "alert", "silence", "disk-unhealthy", *test_silences.TERMS)
+        self.assertEqual(silenced(), {"disk-unhealthy", "disk-errors"})
+        self.set_smart(device, {})
+        c.wait_for(lambda: not silenced() and codes() == ["disk-errors"], 60, "the symptom stands alone", poll=0.5)
+
+    def test_a_named_pool_that_keeps_failing(self):
+        self.begin(harness.NoGuests, 2)
+        c, (_, pool) = self.c, [pools.Pool(self, i, "hdd", "ext4") for i in (1, 2)]
+        pool.wait("ok")
+        self.create_volume("hdd")
+        (data,) = pool.path.glob("volumes/*/data")
+        self.corrupt(2, range(3), data)
+        self.wait_alert("pool-errors", "failed writes (3)")
+        self.corrupt(2, range(37), data)
+        pool.wait("failing")
+        self.assertNotIn("disk-failing", self.alerts())
+        saved = pathlib.Path(c.node(2).dir, "pool-notes/hdd.errors")
+        c.wait_for(lambda: saved.read_text().startswith("40 "), 30, "the count is saved")
+        c.kill_node(2)
+        c.start(2)
+        line = "errors in pool hdd: 40 (the disk keeps failing)"
+        c.wait_for(lambda: line in c.command(1, "node", "disks", "n2").stdout, 60, "it survives a restart", poll=0.5)
+        self.assertEqual(c.kedge(1, "node", "disks", "n2", "--clear"), {"cleared": 40})
+        pool.wait("ok")
+        c.wait_for(lambda: "pool-errors" not in self.alerts(), 30, "the alert ends")
 
     def test_a_disk_that_keeps_failing(self):
         self.begin(harness.Cluster, 3)

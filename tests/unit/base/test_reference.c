@@ -3,6 +3,8 @@
 #include "agent/config.h"
 #include "agent/api/alerts/alert_codes.h"
 
+#include <ctype.h>
+#include <fnmatch.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -37,6 +39,87 @@ static void assert_current(const char *path, const struct buf *page)
 	buf_free(&file);
 }
 
+/* The sections of the page of alerts. An alert is in the one with its exact code, or else with a matching pattern. */
+static const struct subject {
+	const char *title, *patterns, *intro;
+} subjects[] = {
+	{"Cluster", "no-quorum leader-* requests-* state-* agent-* quorum-* voters-* job-* time-zone-* source-*", ""},
+	{"Nodes", "node-* hypervisor-* kvm-* site-shutdown reboot-failed", ""},
+	{"Links between nodes", "link-* path-* node-link-bad node-intermittent", ""},
+	{"Disks and pools", "disk-* pool-* raid-* engine-* checksums-* volumes-disk-slow node-disk-slow",
+	 "Several checks watch each disk, so one fault can trip more than one. The others are then *symptoms* of one "
+	 "alert:\n"
+	 "`kedge status`, the web UI and messages show them with it, and its silence covers them. They keep their own "
+	 "codes\n"
+	 "in `kedge alert ls`, events, metrics and webhooks, and in `kedge status --json`, where they have "
+	 "`symptom_of`.\n\n"
+	 "| Alert | Its symptoms, if they are about the same disk |\n|---|---|\n"
+	 "| `disk-unresponsive` | The three alerts about a slow disk |\n"
+	 "| `disk-failing` | The same, `disk-unhealthy` and `disk-warning` |\n"
+	 "| `disk-unhealthy` | `raid-degraded`, `disk-errors` |\n"
+	 "| `disk-errors` | `disk-warning` |\n"
+	 "| `disk-slow` | `volumes-disk-slow`, `node-disk-slow` |\n"
+	 "| `volumes-disk-slow` | `node-disk-slow` |\n\n"
+	 "The alerts about a named pool are never symptoms.\n\n"},
+	{"Volumes", "volume-* replica-* replicas-* export-*", ""},
+	{"VMs and containers", "vm-* qos-* nic-* device-* import-* isolation-* disk-not-released disk-cannot-grow", ""},
+	{"Capacity and placement", "placement-* failover-* rehearsal-* moves-* memory-* budget-* node-cpu-saturated",
+	 ""},
+	{"Networks", "lan-* network-* load-balancer-* vpn-* management-address-*", ""},
+	{"Backups and snapshots", "backup-* snapshots-* restore-*", ""},
+	{"Second site", "site-*", ""},
+	{"Updates and vulnerabilities", "host-update-* update-* security-* patch-* vulnerabilities-* reboot-required",
+	 ""},
+	{"Access and certificates", "login-* account-* identity-* token-* certificate-* ca-* trusted-ca-* acme-* web-*",
+	 ""},
+	{"Secrets and encryption", "secret-* encryption-* key-* unlock-* volumes-unencrypted", ""},
+	{"Monitoring, audit and policies", "metrics-* notification-* audit-* policy-*", ""},
+	{"Fleet", "fleet-*", ""},
+};
+
+static bool has_pattern_for(const struct subject *s, const char *code, bool is_exact)
+{
+	char pattern[NAME_BYTES_MAX];
+
+	for (const char *at = s->patterns; *at; at += strlen(pattern), at += *at == ' ') {
+		(void)snprintf(pattern, sizeof pattern, "%.*s", (int)strcspn(at, " "), at);
+		if (is_exact ? strcmp(pattern, code) == 0 : fnmatch(pattern, code, 0) == 0)
+			return true;
+	}
+	return false;
+}
+
+static const struct subject *subject_of(const char *code)
+{
+	for (int is_exact = 1; is_exact >= 0; is_exact--)
+		for (size_t i = 0; i < ARRAY_LEN(subjects); i++)
+			if (has_pattern_for(&subjects[i], code, is_exact))
+				return &subjects[i];
+	fail_msg("add the alert %s to one of the subjects", code);
+	return NULL;
+}
+
+static void print_subjects(struct buf *page)
+{
+	const struct alert_type *t;
+
+	for (const struct subject *s = subjects; s < subjects + ARRAY_LEN(subjects); s++) {
+		buf_printf(page, "- [%s](#", s->title);
+		for (const char *at = s->title; *at; at++)
+			if (*at != ',')
+				buf_printf(page, "%c", *at == ' ' ? '-' : tolower((unsigned char)*at));
+		buf_printf(page, ")\n");
+	}
+	for (const struct subject *s = subjects; s < subjects + ARRAY_LEN(subjects); s++) {
+		buf_printf(page, "\n## %s\n\n%s| Code | Severity | Cause | Remedy |\n|---|---|---|---|\n", s->title,
+			   s->intro);
+		for (size_t i = 0; (t = alert_type_at(i)); i++)
+			if (subject_of(t->code) == s)
+				buf_printf(page, "| `%s` | %s | %s | %s |\n", t->code,
+					   t->severity == ALERT_CRITICAL ? "critical" : "warning", t->cause, t->remedy);
+	}
+}
+
 static void alerts_page_is_current(void **state KEDGE_UNUSED)
 {
 	struct buf page = {0};
@@ -51,14 +134,9 @@ static void alerts_page_is_current(void **state KEDGE_UNUSED)
 		   "`since` is null until it is recorded. NAME below stands for the alert's `object`.\n\n"
 		   "Routine work raises no alert: a VM may take 60 s to start, and a new volume 60 s plus 1 s per\n"
 		   "10 MiB of its image to initialize and sync. For 60 s after a node joins, its startup is shown\n"
-		   "but not recorded.\n\n"
-		   "| Code | Severity | Cause | Remedy |\n|---|---|---|---|\n",
+		   "but not recorded.\n\n",
 		   "the files alert_codes.c");
-	const struct alert_type *t;
-
-	for (size_t i = 0; (t = alert_type_at(i)); i++)
-		buf_printf(&page, "| `%s` | %s | %s | %s |\n", t->code,
-			   t->severity == ALERT_CRITICAL ? "critical" : "warning", t->cause, t->remedy);
+	print_subjects(&page);
 	assert_current(PAGES "/alerts.md", &page);
 	buf_free(&page);
 }

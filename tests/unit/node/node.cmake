@@ -6,7 +6,8 @@ kedge_test(unit_give_back SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_give_back.c ${s
 # What surrounds it is the test's own.
 kedge_test(unit_volumes SOURCES unit/engine/test_volumes.c ${store_help}
   unit/engine/volumes_fixture.c ${CMAKE_SOURCE_DIR}/agent/host/volumes.c ${CMAKE_SOURCE_DIR}/agent/host/volumes_local.c
-  ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
+  ${CMAKE_SOURCE_DIR}/agent/host/volumes_health.c ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c
+  ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
 target_link_options(unit_volumes PRIVATE -Wl,--wrap=clock_boottime)
 kedge_test(unit_logs SOURCES unit/base/test_logs.c ${CMAKE_SOURCE_DIR}/agent/host/logs.c
   ${CMAKE_SOURCE_DIR}/agent/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)

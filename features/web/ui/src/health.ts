@@ -75,7 +75,8 @@ export function volumeState(volume: Volume, status: Status): State {
 }
 
 export function clusterState(status: Status): State {
-  const critical = status.alerts.filter(alert => alert.severity === 'critical').length;
+  const faults = status.alerts.filter(alert => !alert.symptom_of);
+  const critical = faults.filter(alert => alert.severity === 'critical').length;
   const down = status.nodes.filter(node => node.state === 'down');
   if (!status.quorum) return ['bad', 'No quorum'];
   const silent = silentGuests(status), [first] = silent;
@@ -84,7 +85,7 @@ export function clusterState(status: Status): State {
   if (down.length > 0) {
     return [critical ? 'bad' : 'warn', down.length === 1 ? `Node ${down[0]?.name} is down` : `${down.length} nodes are down`];
   }
-  return critical ? ['bad', count(critical, 'critical problem')] : ['warn', count(status.alerts.length, 'warning')];
+  return critical ? ['bad', count(critical, 'critical problem')] : ['warn', count(faults.length, 'warning')];
 }
 
 /** The kind of the alert's object. Codes without a known prefix are about nodes. */
@@ -122,7 +123,7 @@ function alertView(alert: Alert, status: Status, hasLink: boolean, consequences:
     alert.code === 'vm-not-responding' && lastLines(alert.object),
     silenceNote(alert),
     remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink, silenceButton(alert, kind)),
-    consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, 'related warning')),
+    consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, consequences[0]?.symptom_of ? 'symptom' : 'related warning')),
       h('ul', {}, consequences.map(other => alertView(other, status, hasLink)))));
 }
 
@@ -137,9 +138,13 @@ function causeOf({ code, object, severity }: Alert, nodes: string[], status: Sta
 export function alertList(alerts: Alert[], status: Status, hasLinks = true): Child {
   const rank = (a: Alert): number => (a.severity === 'critical' ? 0 : 2) + (a.code.startsWith('no') ? 0 : 1);
   const lost = alerts.filter(({ code }) => code === 'node-down' || code === 'node-shut-down');
-  const byCause = groupBy(alerts, alert => causeOf(alert, lost.map(({ object }) => object), status));
+  const faultOf = (symptom: Alert): Alert | undefined =>
+    alerts.find(({ code, object, symptom_of: other }) => code === symptom.symptom_of && object === symptom.object && !other);
+  const symptoms = alerts.filter(alert => alert.symptom_of && faultOf(alert));
+  const byCause = groupBy(alerts.filter(alert => !symptoms.includes(alert)), alert => causeOf(alert, lost.map(({ object }) => object), status));
+  const related = (alert: Alert): Alert[] | undefined => (lost.includes(alert) ? byCause.get(alert.object) : symptoms.filter(symptom => faultOf(symptom) === alert));
   const groups = groupBy((byCause.get('') ?? []).sort((a, b) => rank(a) - rank(b)), alert => alert.code);
-  const view = (some: Alert[]): Child => some.map(alert => alertView(alert, status, hasLinks, lost.includes(alert) ? byCause.get(alert.object) : []));
+  const view = (some: Alert[]): Child => some.map(alert => alertView(alert, status, hasLinks, related(alert)));
   return alerts.length > 0 && h('ul.alerts', { 'aria-label': 'Alerts' }, [...groups].map(([code, group]) => {
     if (group.length < ALERTS_FOLDED) return view(group);
     return [view(group.slice(0, 1)), h('li.others', { key: code }, h('details', {},

@@ -54,7 +54,7 @@ function controlFor(command: string, name: string, status: Status): Child {
 function shortcut({ code, object }: Alert): Child {
   if (code === 'vm-not-responding') return canWrite('vm') && linkButton('Show screen', pageOf('vm', object, 'screen'));
   if (code === 'node-down') return taskButton('replace-node', {}, { node: object });
-  if (code === 'disk-errors' || code === 'disk-failing') return clearErrorsButton(object);
+  if (['disk-errors', 'disk-failing', 'pool-errors'].includes(code)) return clearErrorsButton(object);
   return ['vm-not-running', 'vm-address-mismatch', 'vm-file-system-full'].includes(code) && canWrite('vm') && linkButton('Change hardware', pageOf('vm', object, 'hardware'));
 }
 

@@ -61,7 +61,7 @@ function siteBanner({ role }: Session): Child {
 
 function navigationLink(section: Section, segment: string, status: Status): Child {
   const pages = pagesOf(section), isCurrent = contains(pages, segment);
-  const alerts = status.alerts.filter(alert => contains(pages, sectionOf(alert, status)));
+  const alerts = status.alerts.filter(alert => !alert.symptom_of && contains(pages, sectionOf(alert, status)));
   if (contains(pages, 'fleet') && !isHub() && !isCurrent) return null;
   return h('a', { href: firstOf(pages), 'aria-current': isCurrent && 'page', onclick: () => isMenuOpen = false },
     icon(section.icon), h('span', {}, section.label),
