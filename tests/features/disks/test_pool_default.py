@@ -8,6 +8,7 @@ import disks
 import faulty_disks
 import harness
 import pools
+import replacement
 import stand_ins
 import test_pool_faults
 from pools import DEADLINE, Pool, Writer
@@ -20,6 +21,7 @@ class Cluster(stand_ins.Cluster):
         pools.run("truncate", "-s", "400M", image)
         pools.run("mkfs.xfs", "-q", image)
         pools.run("mount", "--mkdir", "-o", "loop", image, self.node(1).dir + "/volumes")
+        pathlib.Path(self.node(1).dir + ".fstab").write_text("%s\t%s/volumes\txfs loop\n" % (image, self.node(1).dir))
         super().form()
 
 
@@ -70,6 +72,21 @@ class Default(unittest.TestCase):
         self.wait_state("dead")
         self.assert_fails_over()
         self.assert_only_its_own()
+
+    def test_dead_and_replaced(self):
+        Pool.die(self)
+        self.wait_state("dead")
+        self.assert_fails_over()
+        self.c.command(1, "vm", "kill", "nvr", "--wait")  # a stand-in cannot migrate
+        replacement.follow(self, self.c, "The disk of the default pool")
+        self.c.command(1, "vm", "start", "nvr", "--wait")
+        self.assertEqual(sorted(disks.in_sync(self.c, 1, "till.root")), ["n1", "n2"])
+        self.assertEqual(len(list(self.path.glob("*/data"))), 1)
+        self.assertEqual(self.c.kedge(1, "volume", "verify", "till.root")["unrepaired_blocks"], 0)
+        for writer in self.writers.values():
+            writer.check()
+        self.c.wait_for(lambda: not self.c.status(1)["alerts"] or disks.Degraded(self.c.status(1)["alerts"]), DEADLINE,
+                        "all is well", poll=0.5)
 
     def test_hung(self):
         with Pool.frozen(self):

@@ -8,6 +8,7 @@ import disks
 import faulty_disks
 import harness
 import pools
+import replacement
 import stand_ins
 from faulty_disks import MIB
 from pools import DEADLINE, Pool, Writer
@@ -126,9 +127,7 @@ class Ext4(Faults):
 
     def test_dead_and_replaced(self):
         self.die("ext4")
-        pools.on_host(self.c, 1, "rm", "hdd", "--force")
-        os.rename(self.c.root + "/1-hdd.img", self.c.root + "/dead.img")
-        self.pool = Pool(self, 1, "hdd", "xfs")
+        replacement.follow(self, self.c, "The disk of a named pool")
         self.assert_recovers()
 
     def test_hung_below_a_replica(self):
