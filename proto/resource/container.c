@@ -94,7 +94,7 @@ static const struct field service_fields[] = {
 	{"image", "the image in a registry; omitted in the one entry that stands for the container's own program",
 	 TEXT(image), AT_START, .example = "docker://docker.io/library/redis:7"},
 	{"digest", "pins the image", TEXT(digest), .is_computed = true, AT_START},
-	{"settings", "lines KEY=VALUE, as the guide on containers lists them", LINES(settings), AT_START,
+	{"settings", "the service's options as lines KEY=VALUE, written by kedge compose", LINES(settings), AT_START,
 	 .example = "restart=always"},
 };
 static const struct kind service_kind = {"service", "a service", "a program that shares the VM",

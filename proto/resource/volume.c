@@ -26,7 +26,7 @@
 	 "volume keeps its setting", BOOL(backup), .preset = "true", .in_specs = true, .stays = true, \
 	 .level = FEATURE_SKIPPED_DISKS}, \
 	{"active-size", "the most data that takes scattered writes at full speed, and is compared after a crash; 256GiB by " \
-	 "default, or the node's setting for a volume from before 0.11; if omitted, an existing volume keeps its setting", \
+	 "default, or the node's setting for an older volume; if omitted, an existing volume keeps its setting", \
 	 SIZE(active_size), .min = VOLUME_ACTIVE_MIN, .max = VOLUME_ACTIVE_MAX, .step = 16 << 20, .in_specs = true, \
 	 .stays = true, .level = FEATURE_ACTIVE_SIZE, .example = "512GiB"}, \
 	{"small-sectors", "from hardware version 5: report physical sectors of 512 bytes, as a disk with an image does, " \

@@ -132,8 +132,8 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_SITE_UNCONFIRMED] = {
 		.code = "site-unconfirmed", .severity = ALERT_WARNING,
-		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or has a "
-			 "release before 0.10.0.",
+		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or needs "
+			 "an upgrade.",
 		.remedy = "run `kedge site vms` at the other site; define the plan there, or finish its upgrade",
 		.resolved = "no longer lacks reports from the other site",
 	},

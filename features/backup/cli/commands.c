@@ -43,7 +43,7 @@ static const struct command site_commands[] = {
 	 "  kedge site rebuild nas -f site.yaml --key nas.key --dry-run\n"
 	 "-f defines TARGET and its secret from FILE, also in a dry run, and ignores the other documents. The\n"
 	 "command lists what it can and cannot restore, and creates only what is missing. Users, tokens and\n"
-	 "whatever else gives access need --restore-access. --at uses the last points up to a UTC time.\n"
+	 "whatever else gives access need --restore-access. --at uses the last points up to a time.\n"
 	 "--accept-data-loss finishes even if some objects cannot be restored. --instant starts the\n"
 	 "VMs at once, and restores their disks while they run.",
 	 "-f --key --cluster --at --restore-access --instant --accept-data-loss --dry-run --yes --detach", 1,
@@ -140,7 +140,7 @@ static const struct command backup_commands[] = {
 	 "  kedge restore web\n"
 	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
 	 "  kedge restore volume:archive\n"
-	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
+	 "POINT is a snapshot, an ID, or a time, which selects the last point up to it. The default is\n"
 	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
 	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
 	 "--instant starts the VM at once, even a copy. It depends on the target until its disks are complete,\n"

@@ -94,7 +94,7 @@ class Text(unittest.TestCase):
 
     def test_only_the_upgrade_pages_name_releases(self) -> None:
         upgrade_pages = {"upgrade.md", "upgrade-notes.md", "whats-new.md"}
-        generated = {"alerts.md", "resources.md", "tested.md"}
+        generated = {"tested.md"}
         self.assertEqual([(path, name) for path, page in PAGES.items()
                           if path.startswith(("docs/guides/", "docs/reference/"))
                           and os.path.basename(path) not in upgrade_pages | generated
