@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Pads the index of a repository for instant_restore.py: bench_index DIRECTORY BLOBS CHUNK_BYTES < MASTER_KEY
+ * Pads the index of a repository: bench_index DIRECTORY BLOBS CHUNK_BYTES [POINT] < MASTER_KEY
  *
- * The entries have random IDs, and their packs are holes of the right size. No point needs them. */
+ * The entries have random IDs, and their packs are holes of the right size. With the number POINT, it also writes a
+ * point with real trees, whose disk "root" consists of these blobs. Otherwise no point needs them. */
 #include "features/backup/repository/index_file.h"
 #include "features/backup/repository/target.h"
 
@@ -11,7 +12,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define FILE_BLOBS 20000
+#define FILE_BLOBS      20000
+#define TREE_PACK_BYTES (4u << 20)
+
+/* The state for writing a point. */
+struct generator {
+	struct key key;
+	struct codec codec;
+	struct disk disk;
+	struct buf chunks;      /* struct id */
+	struct buf pack, blobs; /* the pack that is being filled */
+	struct index_file index;
+};
 
 static int create(const char *directory, const char *name)
 {
@@ -26,11 +38,23 @@ static int create(const char *directory, const char *name)
 	return fd;
 }
 
-static void add_pack(struct index_file *f, uint32_t blobs, uint32_t length)
+static int create_pack(const struct id *name)
+{
+	char directory[16];
+
+	(void)snprintf(directory, sizeof directory, "data/%02x", name->bytes[0]);
+	return create(directory, id_format(name).text);
+}
+
+static void fill(int fd, const struct buf *content)
+{
+	CHECK(write(fd, content->data, content->len) == (ssize_t)content->len && close(fd) == 0);
+}
+
+static void add_pack(struct index_file *f, uint32_t blobs, uint32_t length, struct buf *ret_ids)
 {
 	struct index_pack *pack = index_file_add(f);
 	struct id *ids = xcalloc(blobs, sizeof *ids);
-	char directory[16];
 	int fd;
 
 	random_bytes(&pack->name, sizeof pack->name);
@@ -38,42 +62,133 @@ static void add_pack(struct index_file *f, uint32_t blobs, uint32_t length)
 	for (uint32_t i = 0; i < blobs; i++)
 		buf_append(&pack->blobs, &(struct blob){.id = ids[i], .offset = i * length, .length = length},
 			   sizeof(struct blob));
+	buf_append(ret_ids, ids, blobs * sizeof *ids);
 	free(ids);
-	(void)snprintf(directory, sizeof directory, "data/%02x", pack->name.bytes[0]);
-	fd = create(directory, id_format(&pack->name).text);
+	fd = create_pack(&pack->name);
 	CHECK(ftruncate(fd, (off_t)pack_bytes(&pack->blobs)) == 0 && close(fd) == 0);
 }
 
-static void write_file(const struct key *key, struct index_file *f)
+/* Seals the document @text, writes it into @directory, and frees it. */
+static void write_document(const struct key *key, const char *directory, struct buf *text)
 {
-	struct buf text = {0}, sealed = {0};
+	struct buf sealed = {0};
 	struct id name;
-	int fd;
 
-	index_file_print(f, &text);
-	document_seal(key, &text, &sealed);
+	document_seal(key, text, &sealed);
 	name = id_of(sealed.data, sealed.len);
-	fd = create("index", id_format(&name).text);
-	CHECK(write(fd, sealed.data, sealed.len) == (ssize_t)sealed.len && close(fd) == 0);
-	buf_free(&text);
+	fill(create(directory, id_format(&name).text), &sealed);
+	buf_free(text);
 	buf_free(&sealed);
-	index_file_free(f);
+}
+
+static void write_index(struct generator *g)
+{
+	struct buf text = {0};
+
+	index_file_print(&g->index, &text);
+	write_document(&g->key, "index", &text);
+	index_file_free(&g->index);
+}
+
+static void write_pack(struct generator *g)
+{
+	struct index_pack *pack = index_file_add(&g->index);
+
+	pack_header_seal(&g->key, &g->blobs, &g->pack);
+	*pack = (struct index_pack){.name = id_of(g->pack.data, g->pack.len), .blobs = g->blobs};
+	fill(create_pack(&pack->name), &g->pack);
+	g->blobs = (struct buf){0};
+	buf_free(&g->pack);
+}
+
+/* Adds the blob @json to the current pack, frees it, and returns its ID. */
+static struct id add_blob(struct generator *g, bool is_tree, struct buf *json)
+{
+	struct blob b = {.id = id_of(json->data, json->len), .is_tree = is_tree};
+
+	if (g->pack.len > TREE_PACK_BYTES)
+		write_pack(g);
+	b.offset = (uint32_t)g->pack.len;
+	blob_seal(&g->key, &g->codec, json->data, json->len, &b, &g->pack);
+	buf_append(&g->blobs, &b, sizeof b);
+	buf_free(json);
+	return b.id;
+}
+
+static struct id add_tree(struct generator *g, const struct tree_node *nodes, size_t n)
+{
+	struct buf tree = {0}, json = {0};
+
+	buf_append(&tree, nodes, n * sizeof *nodes);
+	tree_print(&tree, &json);
+	tree_free(&tree);
+	return add_blob(g, true, &json);
+}
+
+/* Adds the disk's tree at @level that starts at the chunk @first, and all trees below it. */
+static struct id add_chunks(struct generator *g, int level, uint64_t first)
+{
+	uint64_t left = disk_chunks(&g->disk) - first, step = 1ULL << 8 * level;
+	struct tree_node nodes[DISK_FANOUT] = {{.name = "data"}};
+	uint8_t last = (uint8_t)(left > step * DISK_FANOUT ? DISK_FANOUT - 1 : (left - 1) / step);
+
+	if (level == 0) {
+		nodes->bytes = (last + 1ULL) * g->disk.chunk_bytes;
+		buf_append(&nodes->content, ITEMS(struct id, &g->chunks) + first, (last + 1U) * sizeof(struct id));
+		return add_tree(g, nodes, 1);
+	}
+	for (unsigned i = 0; i <= last; i++) {
+		nodes[i] =
+			(struct tree_node){.is_directory = true, .subtree = add_chunks(g, level - 1, first + i * step)};
+		(void)snprintf(nodes[i].name, sizeof nodes[i].name, "%02x", i);
+	}
+	return add_tree(g, nodes, last + 1U);
+}
+
+static void write_point(struct generator *g, uint64_t number)
+{
+	struct tree_node disk = {.name = "root", .is_directory = true};
+	struct tree_node root[] = {{.name = "disks", .is_directory = true},
+				   {.name = "files", .is_directory = true},
+				   {.name = "point.json"}};
+	struct point p = {.info = {.number = number, .time = clock_wall(), .vm = "web", .bytes = g->disk.bytes}};
+	struct buf json = {0};
+	struct id manifest;
+
+	manifest_print(&(struct manifest){.disks = {g->disk}, .n_disks = 1}, &json);
+	root[2].bytes = json.len;
+	manifest = add_blob(g, false, &json);
+	buf_append(&root[2].content, &manifest, sizeof manifest);
+	write_pack(g);
+	disk.subtree = add_chunks(g, DISK_LEVELS, 0);
+	root[0].subtree = add_tree(g, &disk, 1);
+	root[1].subtree = add_tree(g, &disk, 0);
+	p.tree = add_tree(g, root, ARRAY_LEN(root));
+	write_pack(g);
+	write_index(g);
+	CHECK(point_print(&p, &json) == 0);
+	write_document(&g->key, "snapshots", &json);
 }
 
 int main(int argc, char **argv)
 {
-	struct index_file f = {0};
-	struct key key;
+	static struct generator g = {.disk.name = "root"};
 	uint32_t length, per_pack;
 
-	CHECK(argc == 4 && chdir(argv[1]) == 0 && fread(&key, sizeof key, 1, stdin) == 1);
-	length = (uint32_t)strtoul(argv[3], NULL, 10) + SEAL_BYTES;
+	CHECK((argc == 4 || argc == 5) && chdir(argv[1]) == 0 && fread(&g.key, sizeof g.key, 1, stdin) == 1);
+	g.disk.chunk_bytes = (uint32_t)strtoul(argv[3], NULL, 10);
+	g.disk.bytes = g.disk.data_bytes = strtoull(argv[2], NULL, 10) * g.disk.chunk_bytes;
+	length = g.disk.chunk_bytes + SEAL_BYTES;
 	per_pack = TARGET_PACK_BYTES / length;
-	for (long long left = strtoll(argv[2], NULL, 10); left > 0;) {
-		add_pack(&f, per_pack, length);
-		left -= per_pack;
-		if (left <= 0 || index_file_blobs(&f) >= FILE_BLOBS)
-			write_file(&key, &f);
+	for (uint64_t left = disk_chunks(&g.disk); left > 0;) {
+		uint32_t blobs = left < per_pack ? (uint32_t)left : per_pack;
+
+		add_pack(&g.index, blobs, length, &g.chunks);
+		left -= blobs;
+		if (left == 0 || index_file_blobs(&g.index) >= FILE_BLOBS)
+			write_index(&g);
 	}
+	if (argc == 5)
+		write_point(&g, strtoull(argv[4], NULL, 10));
 	return 0;
 }

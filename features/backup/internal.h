@@ -364,6 +364,8 @@ struct opened_point {
 
 /* Reads the description, the files and the definition of the task's point. */
 int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
+/* The same for a standby, which holds the point @previous, or "". That spares it a listing of all packs (B11). */
+int point_open_after(struct task *t, const char *previous, struct opened_point *ret) KEDGE_MUST_CHECK;
 /* Reads the description and the files of the task's point into @ret, which the caller must close even after a failure.
  * A point with lost sectors is refused with -EINVAL, unless the job accepts data loss. */
 int point_show(struct task *t, struct operation *ret) KEDGE_MUST_CHECK;

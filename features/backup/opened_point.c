@@ -7,12 +7,13 @@
 
 #define DEFINITION_BYTES_MAX (256U << 20) /* this large for the definition of a cluster's configuration */
 
-int point_show(struct task *t, struct operation *ret)
+static int show_after(struct task *t, const char *previous, struct operation *ret)
 {
 	int rc;
 
 	*ret = (struct operation){.task = t, .request.operation = REPOSITORY_SHOW};
 	memcpy(ret->request.point, t->spec.point, sizeof t->spec.point);
+	text_fit(ret->request.previous, sizeof ret->request.previous, previous);
 	rc = operation_run(ret);
 	if (rc < 0 || ret->n_points == 0 || !ret->points[0].lost_bytes || t->spec.accept_loss)
 		return rc;
@@ -22,13 +23,23 @@ int point_show(struct task *t, struct operation *ret)
 		       (unsigned long long)ret->points[0].lost_bytes >> 10);
 }
 
+int point_show(struct task *t, struct operation *ret)
+{
+	return show_after(t, "", ret);
+}
+
 int point_open(struct task *t, struct opened_point *ret)
+{
+	return point_open_after(t, "", ret);
+}
+
+int point_open_after(struct task *t, const char *previous, struct opened_point *ret)
 {
 	ssize_t n;
 	int rc, fd;
 
 	*ret = (struct opened_point){0};
-	rc = point_show(t, &ret->show);
+	rc = show_after(t, previous, &ret->show);
 	repository_note_damage(t, &ret->show);
 	if (rc < 0)
 		return rc;

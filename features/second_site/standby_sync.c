@@ -255,7 +255,7 @@ int standby_sync_open_point(struct standby_sync *p)
 {
 	const struct msgpack_object *site;
 	char snapshot[NAME_BYTES_MAX] = "";
-	int rc = point_open(p->task, &p->point);
+	int rc = point_open_after(p->task, p->row.point, &p->point);
 
 	p->lineage = (struct lineage){0};
 	if (rc < 0)

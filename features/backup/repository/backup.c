@@ -189,12 +189,6 @@ static int build_file(struct builder *d, uint64_t first, uint64_t end, struct bu
 	return rc;
 }
 
-/* Returns how many chunks a tree at @level covers. */
-static uint64_t chunks_per_tree(int level)
-{
-	return (uint64_t)DISK_FANOUT << 8 * level;
-}
-
 static bool all_chunks_are(const struct builder *d, uint64_t first, uint64_t end, uint8_t kind)
 {
 	const uint8_t *kinds = d->device->kinds.data + first;
@@ -528,7 +522,7 @@ static int load_base(struct backup *b, struct err *e)
 
 	if (!base || !point_can_be_base(&base->info))
 		return 0;
-	rc = marks_check(b->r, &base->tree, e);
+	rc = marks_check(b->r, NULL, &base->tree, e);
 	if (rc == 0)
 		rc = read_point(b->r, base, &b->base, NULL, e);
 	if (rc == 0)

@@ -386,12 +386,16 @@ void cache_set_damaged(struct cache *c, int64_t pack, int64_t blob)
 	cache_set_complete(c, NULL);
 }
 
+/* The IDs are concatenated in one value, which is the one that earlier releases clear or replace. */
 void cache_set_complete(struct cache *c, const struct id *tree)
 {
-	(void)CACHE_RUN(c, "REPLACE INTO facts VALUES ('complete', ?)", "h", tree);
+	(void)CACHE_RUN(c,
+			"INSERT INTO facts VALUES ('complete', ?1)"
+			" ON CONFLICT (name) DO UPDATE SET value = CAST(ifnull(value, '') || ?1 AS BLOB)",
+			"h", tree);
 }
 
 bool cache_is_complete(struct cache *c, const struct id *tree)
 {
-	return CACHE_RUN(c, "SELECT 1 FROM facts WHERE name = 'complete' AND value = ?", "h", tree) != 0;
+	return CACHE_RUN(c, "SELECT 1 FROM facts WHERE name = 'complete' AND instr(value, ?)", "h", tree) != 0;
 }

@@ -72,10 +72,10 @@ struct id cache_pack_name(struct cache *c, int64_t pack);
  * known to be damaged. */
 void cache_set_damaged(struct cache *c, int64_t pack, int64_t blob);
 
-/* Remembers @tree as the last tree that was found to have all its blobs. Code that makes any blob unusable must clear
- * this record by passing NULL. */
+/* Adds @tree to the trees that are known to have all their blobs. Code that makes any blob unusable must forget them
+ * all, by passing NULL. */
 void cache_set_complete(struct cache *c, const struct id *tree);
-/* Returns whether @tree is the tree that cache_set_complete() has recorded. */
+/* Returns whether @tree is one of the trees that cache_set_complete() has recorded. */
 bool cache_is_complete(struct cache *c, const struct id *tree);
 
 #endif

@@ -293,6 +293,16 @@ static int check_forgettable(const struct repository *r, struct err *e)
 	return p ? 0 : -ENOENT;
 }
 
+/* Records that the remaining points are complete: all their blobs were marked, and so were kept. Otherwise the next
+ * backup would read all trees of its base. */
+static void remember_points(struct repository *r)
+{
+	cache_set_complete(r->cache, NULL);
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		marks_remember(r, &ITEMS(struct point, &r->points)[i].tree);
+	cache_save(r->cache);
+}
+
 int collect_run(struct repository *r, struct err *e)
 {
 	struct collection c = {.r = r, .budget = r->request.repack_bytes ? r->request.repack_bytes : REPACK_BYTES};
@@ -305,8 +315,10 @@ int collect_run(struct repository *r, struct err *e)
 		rc = check_points(r, e);
 	if (rc == 0)
 		rc = collect(&c, e);
-	if (rc == 0)
+	if (rc == 0) {
+		remember_points(r);
 		lookup_update(r);
+	}
 	r->result.freed_bytes = stored_bytes > r->stored_bytes ? stored_bytes - r->stored_bytes : 0;
 	marks_free(&c.marks);
 	deletions_free(&c.deletions);

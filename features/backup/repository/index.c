@@ -105,8 +105,10 @@ static void drop_unlisted_packs(struct repository *r)
 {
 	(void)CACHE_RUN(r->cache,
 			"DELETE FROM blobs WHERE pack IN (SELECT id FROM packs EXCEPT SELECT pack FROM listed)", "");
-	if (CACHE_RUN(r->cache, "DELETE FROM packs WHERE id NOT IN (SELECT pack FROM listed) RETURNING 1", ""))
+	if (CACHE_RUN(r->cache, "DELETE FROM packs WHERE id NOT IN (SELECT pack FROM listed) AND counts RETURNING 1",
+		      ""))
 		cache_set_complete(r->cache, NULL);
+	(void)CACHE_RUN(r->cache, "DELETE FROM packs WHERE NOT counts AND id NOT IN (SELECT pack FROM listed)", "");
 }
 
 /* Marks each cached pack as usable if the target has it with the right size, and as unusable otherwise (B11). Also
@@ -182,17 +184,26 @@ static int recover_packs(struct repository *r, struct err *e)
 	return rc;
 }
 
-int index_load(struct repository *r, struct err *e)
+/* Updates the cache from the target's index files. The packs that it adds are not usable yet. */
+static int load_files(struct repository *r, struct err *e)
 {
 	struct buf files = {0};
 	int rc = target_list(&r->target, "index", &files, e);
 
 	r->damaged_indexes.len = r->lookups.len = 0;
+	r->trusts_index = false;
 	if (rc == 0)
 		drop_missing_files(r, &files);
 	if (rc == 0)
 		rc = load_new_files(r, &files, e);
 	buf_free(&files);
+	return rc;
+}
+
+int index_load(struct repository *r, struct err *e)
+{
+	int rc = load_files(r, e);
+
 	if (rc == 0)
 		rc = target_list(&r->target, "data", &r->packs, e);
 	if (rc == 0) {
@@ -204,6 +215,45 @@ int index_load(struct repository *r, struct err *e)
 	}
 	cache_save(r->cache);
 	return rc;
+}
+
+/* Returns whether the operation may skip the listing of the packs, which grows with the repository (B11). That is
+ * a reader which has read a previous point, and has seen no sign of a missing or damaged pack. */
+static bool may_trust_index(struct repository *r)
+{
+	uint32_t operation = r->request.operation;
+
+	return (operation == REPOSITORY_SHOW || operation == REPOSITORY_RESTORE) && r->request.previous[0] &&
+	       r->location.target != REPOSITORY_COPIES &&
+	       !CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE NOT counts OR is_damaged LIMIT 1", "");
+}
+
+int index_open(struct repository *r, struct err *e)
+{
+	int rc;
+
+	if (!may_trust_index(r))
+		return index_load(r, e);
+	rc = load_files(r, e);
+	if (rc == 0 && index_needs_recovery(r))
+		return index_load(r, e);
+	if (rc == 0) {
+		drop_unlisted_packs(r);
+		(void)CACHE_RUN(r->cache, "UPDATE packs SET counts = 1 WHERE NOT counts", "");
+		cache_drop_tree_packs(r->cache);
+		r->trusts_index = true;
+	}
+	cache_save(r->cache);
+	return rc;
+}
+
+void index_doubt_pack(struct repository *r, int64_t pack)
+{
+	if (!r->trusts_index)
+		return;
+	(void)CACHE_RUN(r->cache, "UPDATE packs SET counts = 0 WHERE id = ?", "i", pack);
+	cache_set_complete(r->cache, NULL);
+	cache_save(r->cache);
 }
 
 /* Collects the packs for one new index file: usable packs that no index file lists, up to about FILE_BLOBS blobs. Adds

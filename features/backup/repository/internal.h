@@ -50,6 +50,7 @@ struct repository {
 	bool is_owner;
 	bool is_unprotected; /* see struct repository_ready */
 	bool has_adopted;    /* the target had newer points than the state, so the state took them over */
+	bool trusts_index;   /* the packs were not listed; see index_open() */
 	struct state state;
 	struct target target;
 	struct key key;
@@ -146,6 +147,11 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 /* Updates the cache from the target's index files, and lists the packs into r->packs. Only packs that exist with the
  * right size are usable afterwards (B11). Ends the use of lookup files. */
 int index_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Like index_load(), but a reader that follows a repository from point to point may skip the listing. All packs in the
+ * index are then usable, and r->trusts_index is set. */
+int index_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Records that the pack in row @pack could not be read, so that the next index_open() lists the packs. */
+void index_doubt_pack(struct repository *r, int64_t pack);
 /* Adds the pack @name and its @blobs to the cache unless the pack is known, and returns the pack's row. A new pack is
  * not marked as usable yet. */
 int64_t index_add_pack(struct repository *r, const struct id *name, struct buf *blobs);
@@ -207,6 +213,8 @@ struct zero_ids {
 struct zero_ids zero_ids(const struct disk *d);
 /* [any] Returns the ID that chunk number @chunk has if it is all zeroes. */
 const struct id *zero_id(const struct zero_ids *z, uint64_t chunk);
+/* [any] Returns how many chunks a disk's tree at @level covers. */
+uint64_t chunks_per_tree(int level);
 
 /* ---- marks.c ---- */
 
@@ -222,9 +230,11 @@ int marks_add(struct repository *r, struct marks *m, const struct id *tree, stru
 bool marks_has(const struct marks *m, const struct blob *b);
 /* Frees the bitmaps, which leaves @m empty and reusable. */
 void marks_free(struct marks *m);
-/* Checks that all blobs below @tree exist, like marks_add(), but keeps no marks. The cache remembers the last tree that
- * passed. */
-int marks_check(struct repository *r, const struct id *tree, struct err *e) KEDGE_MUST_CHECK;
+/* Records in the cache that all blobs below @tree exist, which the caller has just found by marking them. */
+void marks_remember(struct repository *r, const struct id *tree);
+/* Checks that all blobs below @tree exist, and remembers that. Reads nothing if the cache knows it already, so @m does
+ * not get all marks; it only saves reading the subtrees that several calls share, and may be NULL. */
+int marks_check(struct repository *r, struct marks *m, const struct id *tree, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- writer.c ---- */
 

@@ -75,16 +75,21 @@ void marks_free(struct marks *m)
 	buf_free(&m->incomplete);
 }
 
-int marks_check(struct repository *r, const struct id *tree, struct err *e)
+/* Remembers nothing while a pack is damaged, because a blob may have been marked before its damage was found. */
+void marks_remember(struct repository *r, const struct id *tree)
 {
-	struct marks m = {0};
-	int rc;
-
-	if (cache_is_complete(r->cache, tree))
-		return 0;
-	rc = marks_add(r, &m, tree, e);
-	marks_free(&m);
-	if (rc == 0)
+	if (!cache_is_complete(r->cache, tree) &&
+	    !CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE is_damaged AND counts LIMIT 1", ""))
 		cache_set_complete(r->cache, tree);
+}
+
+int marks_check(struct repository *r, struct marks *m, const struct id *tree, struct err *e)
+{
+	struct marks own = {0};
+	int rc = cache_is_complete(r->cache, tree) ? 0 : marks_add(r, m ? m : &own, tree, e);
+
+	marks_free(&own);
+	if (rc == 0)
+		marks_remember(r, tree);
 	return rc;
 }

@@ -334,7 +334,7 @@ int repository_load(struct repository *r, bool is_exclusive, struct err *e)
 	if (rc == 0)
 		rc = points_load(r, e);
 	if (rc == 0 && !lookup_open(r))
-		rc = index_load(r, e);
+		rc = index_open(r, e);
 	if (rc == 0 && r->is_owner && r->state.deletions[0])
 		rc = deletions_resume(r, e);
 	if (rc == 0 && r->is_owner && index_needs_recovery(r))

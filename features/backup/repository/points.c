@@ -156,7 +156,7 @@ int points_publish(struct repository *r, struct err *e)
 	if (!points_find(r, p.info.id, NULL)) {
 		/* Check that the point is still complete. `restic prune` may have run since the commit, when no
 		 * snapshot file protected the point's data. */
-		rc = marks_check(r, &p.tree, e);
+		rc = marks_check(r, NULL, &p.tree, e);
 		if (rc == 0)
 			rc = shadows_check(r, &p, e);
 		if (rc == 0)

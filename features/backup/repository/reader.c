@@ -119,10 +119,21 @@ static bool read_other_copy(struct repository *r, const struct id *pack, const s
 	return is_read;
 }
 
+/* Downloads the data blob @b from its @pack. */
+static int fetch_data(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret, struct err *e)
+{
+	struct buf sealed = {0};
+	int rc = read_pack(r, pack, b->offset, b->length, &sealed, e);
+
+	if (rc == 0 && blob_open(&r->key, &r->codec, b, sealed.data, ret) < 0 && !read_other_copy(r, pack, b, ret))
+		rc = record_damaged_pack(r, b->pack, e);
+	buf_free(&sealed);
+	return rc;
+}
+
 /* Reads the blob @id from the pack that the cache names for it. */
 static int read_located(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e)
 {
-	struct buf sealed = {0};
 	struct id pack;
 	struct blob b;
 	int rc;
@@ -132,11 +143,11 @@ static int read_located(struct repository *r, bool is_tree, const struct id *id,
 		return err_missing_blob(id, e);
 	pack = cache_pack_name(r->cache, b.pack);
 	if (is_tree)
-		return read_cached_tree(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
-	rc = read_pack(r, &pack, b.offset, b.length, &sealed, e);
-	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0 && !read_other_copy(r, &pack, &b, ret))
-		rc = record_damaged_pack(r, b.pack, e);
-	buf_free(&sealed);
+		rc = read_cached_tree(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
+	else
+		rc = fetch_data(r, &pack, &b, ret, e);
+	if (rc == -EREMCHG || rc == -EBADMSG)
+		index_doubt_pack(r, b.pack);
 	return rc;
 }
 
@@ -286,4 +297,9 @@ struct zero_ids zero_ids(const struct disk *d)
 const struct id *zero_id(const struct zero_ids *z, uint64_t chunk)
 {
 	return chunk + 1 == z->chunks ? &z->last : &z->whole;
+}
+
+uint64_t chunks_per_tree(int level)
+{
+	return (uint64_t)DISK_FANOUT << 8 * level;
 }

@@ -30,8 +30,8 @@ struct comparison {
 	size_t consumed;
 };
 
-/* Sets @ret to the ID of the data that the destination holds at @chunk, or to an all-zero ID if that is unknown. Call
- * this for every chunk, in ascending order. */
+/* Sets @ret to the ID of the data that the destination holds at @chunk, or to an all-zero ID if that is unknown. Unless
+ * the destination holds the previous point, call this for every chunk, in ascending order. */
 static int destination_chunk_id(struct comparison *c, uint64_t chunk, struct id *ret, struct err *e)
 {
 	*ret = *zero_id(&c->zero, chunk);
@@ -64,6 +64,45 @@ int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const str
 	return 0;
 }
 
+/* Advances @chunk past the largest tree that begins there and is the same in @cursor's disk and in the destination.
+ * Returns 1 if there is such a tree, 0 if not, or an error. */
+static int skip_shared_tree(struct comparison *c, struct cursor *cursor, uint64_t *chunk, struct err *e)
+{
+	if (c->holds != REPOSITORY_HOLDS_PREVIOUS || *chunk >= disk_chunks(c->previous.disk))
+		return 0;
+	for (int level = DISK_LEVELS; level >= 0; level--) {
+		struct id wanted, held;
+		int rc;
+
+		if (*chunk % chunks_per_tree(level) != 0)
+			continue;
+		rc = cursor_tree(cursor, level, *chunk, &wanted, e);
+		if (rc == 0)
+			rc = cursor_tree(&c->previous, level, *chunk, &held, e);
+		if (rc < 0)
+			return rc;
+		if (id_equal(&wanted, &held)) {
+			*chunk += chunks_per_tree(level);
+			return 1;
+		}
+	}
+	return 0;
+}
+
+/* Schedules @chunk of disk @i if it differs from the destination. */
+static int compare_chunk(struct restore *s, size_t i, struct comparison *c, struct cursor *cursor, uint64_t chunk,
+			 struct err *e)
+{
+	struct id wanted, held;
+	int rc = cursor_chunk(cursor, chunk, &wanted, e);
+
+	if (rc == 0)
+		rc = destination_chunk_id(c, chunk, &held, e);
+	if (rc < 0 || id_equal(&wanted, &held))
+		return rc;
+	return restore_plan_chunk(s, i, chunk, &wanted, id_equal(&wanted, zero_id(&c->zero, chunk)), e);
+}
+
 /* Schedules the chunks of disk @i that differ from its destination. */
 static int plan_disk(struct restore *s, size_t i, struct err *e)
 {
@@ -84,19 +123,15 @@ static int plan_disk(struct restore *s, size_t i, struct err *e)
 		c.holds = REPOSITORY_HOLDS_ANYTHING;
 	if (c.holds == REPOSITORY_HOLDS_ANYTHING)
 		rc = device_map(c.device, disk, e);
-	for (uint64_t chunk = 0; rc == 0 && chunk < c.zero.chunks; chunk++) {
-		struct id wanted, held;
-
-		rc = cursor_chunk(&cursor, chunk, &wanted, e);
+	for (uint64_t chunk = 0; rc >= 0 && chunk < c.zero.chunks;) {
+		rc = skip_shared_tree(&c, &cursor, &chunk, e);
 		if (rc == 0)
-			rc = destination_chunk_id(&c, chunk, &held, e);
-		if (rc == 0 && !id_equal(&wanted, &held))
-			rc = restore_plan_chunk(s, i, chunk, &wanted, id_equal(&wanted, zero_id(&c.zero, chunk)), e);
+			rc = compare_chunk(s, i, &c, &cursor, chunk++, e);
 	}
 	device_stop_reading(c.device);
 	cursor_free(&cursor);
 	cursor_free(&c.previous);
-	return rc;
+	return rc < 0 ? rc : 0;
 }
 
 static bool follows(const struct piece *a, const struct piece *b)

@@ -153,7 +153,7 @@ static int64_t check_points(struct repository *r, struct shadow_checker *checker
 
 		if (!p->info.number)
 			continue;
-		rc = marks_add(r, &marks, &p->tree, e);
+		rc = marks_check(r, &marks, &p->tree, e);
 		if (rc == 0)
 			rc = checker ? shadows_verify(checker, p, e) : shadows_check(r, p, e);
 		p->info.damaged = rc == -EBADMSG;
@@ -163,6 +163,7 @@ static int64_t check_points(struct repository *r, struct shadow_checker *checker
 			supervisor_send(&repository_point_type, &p->info, -1);
 	}
 	marks_free(&marks);
+	cache_save(r->cache);
 	if (lost < (int64_t)COUNT(struct id, &r->damaged_snapshots))
 		lost = (int64_t)COUNT(struct id, &r->damaged_snapshots);
 	return rc < 0 && rc != -EBADMSG ? rc : damaged + lost;

@@ -144,6 +144,13 @@ class StoppedVms(Sites):
         run(self.a, "backup", "run", vm)
         return data, max(self.packs(self.a, vm) - before, key=os.path.getsize)
 
+    def test_an_update_does_not_list_the_packs(self):
+        self.protect("till")
+        data, pack = self.new_point("till")
+        os.mkdir(os.path.dirname(pack) + "-unlistable", 0)
+        site(self.b, "sync", "till")
+        self.assertEqual(content(self.b, "till.root"), data)
+
     def test_a_standby_follows_by_itself(self):
         a, b = self.a, self.b
         a.apply(1, "kind: network\nname: shop\nbridge: br7\n---\nkind: network\nname: back\nbridge: br8\n")
