@@ -111,6 +111,7 @@ class Disks(unittest.TestCase):
     test_marks = benchmark(*ONE_ROW)
     test_reference = benchmark(rivals=["qemu-nbd"])
     test_replicas = benchmark(*ONE_ROW, "--resync-size", "8", rivals=["qemu-nbd", "nbdcopy"])
+    test_routine = benchmark(rivals=["restic", "nbdkit"])
     test_snapshots = benchmark("--replicas", "1")
     test_volume = benchmark(*ONE_ROW, rivals=["qemu-nbd", "nbdkit"])
 
