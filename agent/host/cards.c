@@ -46,8 +46,9 @@ struct cards {
 	struct lan *lan;
 	uv_async_t wake;
 	struct watched *list;
+	uint64_t all_compared; /* the changes of the state with which all of @list was compared; 0: some may be due */
 	struct repairs repairs;
-	bool has_stepped;
+	bool has_stepped, has_new; /* without @has_new, none of @list is new */
 	size_t n_networks;
 	struct lan_network networks[NETWORKS_MAX];
 	bool reports_tests;
@@ -86,7 +87,7 @@ static void heard(struct cards *c, struct watched *w, const struct lan_event *ev
 	} else {
 		address_list_remove(&w->addresses, ev->address, slot_bit(c, w->vm, ev->device));
 	}
-	w->is_new = true;
+	w->is_new = c->has_new = true;
 }
 
 void cards_addresses(struct cards *c, const char *vm, char ret[REASON_BYTES_MAX])
@@ -131,14 +132,14 @@ static void recall_addresses(struct cards *c, struct watched *w, uint32_t slots)
 		address_list_add(&w->addresses, at, slots);
 }
 
-static void forget_addresses(struct watched *w, uint32_t slot)
+static void forget_addresses(struct cards *c, struct watched *w, uint32_t slot)
 {
 	size_t n = w->addresses.n;
 
 	address_list_remove(&w->addresses, NULL, 1u << slot);
 	if (w->addresses.n == n)
 		return;
-	w->is_new = true;
+	w->is_new = c->has_new = true;
 	w->not_before = 0;
 }
 
@@ -153,10 +154,11 @@ static void watch_nic(struct cards *c, const char *vm, const char *device, const
 }
 
 /* cards_due() then asks the hypervisor for the missing NIC. */
-static void device_lost(struct watched *w)
+static void device_lost(struct cards *c, struct watched *w)
 {
 	if (w->changing)
 		return;
+	c->all_compared = 0;
 	w->lost = true;
 	w->known = false;
 	w->changes = UINT64_MAX;
@@ -167,7 +169,7 @@ void cards_ejected(struct cards *c, const char *vm)
 	struct watched *w = find(c, vm);
 
 	if (w)
-		device_lost(w);
+		device_lost(c, w);
 }
 
 static void wake_cb(uv_async_t *wake)
@@ -181,7 +183,7 @@ static void wake_cb(uv_async_t *wake)
 		if (ev.kind == LAN_RESTORED)
 			repairs_add(&c->repairs, ev.text);
 		else if (w && ev.kind == LAN_DEVICE_LOST)
-			device_lost(w);
+			device_lost(c, w);
 		else if (w)
 			heard(c, w, &ev);
 	}
@@ -210,7 +212,7 @@ static void told_cb(void *ctx, const struct reply *reply)
 	if (w && w->gen == t->gen) {
 		w->asking = false;
 		if (code < 0 && code != PROTO_E_CONFLICT && code != PROTO_E_UNKNOWN_METHOD) {
-			w->is_new = w->is_unsure = true;
+			w->is_new = w->is_unsure = t->all->has_new = true;
 			w->paid_until -= TELL_COST;
 			w->not_before = clock_boottime() + AGAIN_AFTER;
 		}
@@ -241,15 +243,18 @@ static void tell(struct cards *c, struct watched *w, usec_t now)
 
 void cards_step(struct cards *c)
 {
+	struct watched *w = c->has_new ? c->list : NULL;
 	usec_t now = clock_boottime();
 
 	if (!c->has_stepped)
 		lan_guests_adopted(c->lan);
 	c->has_stepped = true;
 	repairs_step(&c->repairs, now);
-	for (struct watched *w = c->list; w; w = w->next)
+	for (c->has_new = false; w; w = w->next) {
 		if (w->is_new && !w->asking && now >= w->not_before)
 			tell(c, w, now);
+		c->has_new |= w->is_new;
+	}
 }
 
 void cards_info(struct cards *c, struct peer_node_info *ret)
@@ -390,6 +395,7 @@ void cards_watch(struct cards *c, const char *vm, uint64_t gen)
 	w->gen = gen;
 	w->next = c->list;
 	c->list = w;
+	c->all_compared = 0;
 	cards_of(c, vm, &cards);
 	for (size_t i = 0; i < cards.n; i++) {
 		lan_device(c->config.root, vm, cards.v[i].slot, device);
@@ -443,7 +449,7 @@ static void follow_slot(struct cards *c, struct watched *w, const struct hypervi
 	if (is_replaced)
 		lan_unwatch_device(c->lan, device);
 	if (is_replaced && (ev->code == 0 || if_nametoindex(device) == 0))
-		forget_addresses(w, slot);
+		forget_addresses(c, w, slot);
 	for (const struct hypervisor_card *nic = ev->cards.v; nic < ev->cards.v + ev->cards.n; nic++) {
 		if (nic->slot != slot)
 			continue;
@@ -469,7 +475,7 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 	if (w->failed) {
 		(void)snprintf(w->failure, sizeof w->failure, CARDS_FAILED "%.64s", ev->text);
 		w->next_try = clock_boottime() + TRY_EVERY;
-		w->changes = 0;
+		w->changes = c->all_compared = 0;
 		return;
 	}
 	if (w->lost && ev->slots) {
@@ -483,13 +489,14 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 	w->digest = digest_of(&ev->cards);
 }
 
-bool cards_changed(const struct cards *c)
+bool cards_changed(struct cards *c)
 {
 	uint64_t changes = c->config.changes(c->config.ctx);
 
-	for (const struct watched *w = c->list; w; w = w->next)
+	for (const struct watched *w = c->list; w && c->all_compared != changes; w = w->next)
 		if (w->changes != changes)
 			return true;
+	c->all_compared = changes;
 	return false;
 }
 

@@ -57,7 +57,7 @@ void cards_ejected(struct cards *c, const char *vm);
  * @may: can its QEMU be asked now? */
 bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct hypervisor_vm *ret);
 /* Has the state changed since the cards of all guests were looked at? */
-bool cards_changed(const struct cards *c);
+bool cards_changed(struct cards *c);
 /* Why its NICs differ from its definition, or NULL. The text begins with CARDS_FAILED. */
 #define CARDS_FAILED "cannot change "
 const char *cards_failure(const struct cards *c, const char *vm, uint64_t gen);

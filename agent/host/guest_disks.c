@@ -100,8 +100,7 @@ static uint32_t carry_over(const struct guest_disks *d, const struct disk_set *n
 static bool may_change(struct guests *g, const struct guest *guest, const struct store_vm *row)
 {
 	return row && row->gen == guest->gen && row->end_gen != row->gen && node_lease_valid(g->node) &&
-	       node_knows(g->node) && !guest->outgoing && !guest->is_pinned &&
-	       guests_is_running(g, guest->vm, guest->gen);
+	       node_knows(g->node) && !guest->outgoing && !guest->is_pinned && guest_is_running(g, guest);
 }
 
 void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)

@@ -123,7 +123,7 @@ static bool can_examine(struct guests *g, const struct guest *guest, const struc
 {
 	if (!guest->outgoing)
 		return guest_can_run(g, guest, volumes);
-	return guests_is_running(g, guest->vm, guest->gen) && guest_disks_are_served(g, guest, volumes);
+	return guest_is_running(g, guest) && guest_disks_are_served(g, guest, volumes);
 }
 
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
@@ -253,8 +253,7 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 	if (!has_crashed && !h->is_checking)
 		return;
 	load_check(g, guest);
-	health_tick(&h->state, guests_is_running(g, guest->vm, guest->gen) && (has_crashed || now >= h->stopping_until),
-		    now);
+	health_tick(&h->state, guest_is_running(g, guest) && (has_crashed || now >= h->stopping_until), now);
 	if (h->check.is_optional && ev->text[0]) /* it has a check after all */
 		h->check.is_optional = h->state.has_passed = false;
 	if (!h->state.is_stale)

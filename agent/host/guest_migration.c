@@ -49,7 +49,7 @@ static bool may_reclaim(struct guests *g, const struct guest *guest)
 {
 	const struct store_vm *row = node_find_vm(g->node, guest->vm);
 
-	if (!row || row->gen != guest->gen || !node_knows(g->node) || !guests_is_running(g, guest->vm, guest->gen))
+	if (!row || row->gen != guest->gen || !node_knows(g->node) || !guest_is_running(g, guest))
 		return false;
 	return row->migration.state != MIGRATION_COPYING ||
 	       (guest->outgoing != row->migration.id && guest->outgoing != OUTGOING_UNKNOWN);

@@ -20,7 +20,7 @@ void guest_usb_step(struct guests *g, struct guest *guest, usec_t now)
 	u->next = now + LOOK_EVERY;
 	if (!g->hostdevs_of(g->platform_ctx, guest->vm, &hostdevs) || hostdevs.n == 0 ||
 	    (u->is_known && memcmp(&hostdevs, &u->hostdevs, sizeof hostdevs) == 0) || !node_knows(g->node) ||
-	    !guests_is_running(g, guest->vm, guest->gen))
+	    !guest_is_running(g, guest))
 		return;
 	vm = (struct hypervisor_vm){.hostdevs = hostdevs};
 	memcpy(vm.name, guest->vm, sizeof vm.name);

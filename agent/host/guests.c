@@ -364,20 +364,27 @@ void guests_info(const struct guests *g, struct peer_node_info *ret)
 
 /* ---- effects ---- */
 
-bool guests_is_running(struct guests *g, const char *vm, uint64_t gen)
+bool guest_is_running(const struct guests *g, const struct guest *guest)
 {
 	for (size_t i = 0; i < SLOTS_MAX; i++) {
 		const struct guard_slot *s = guard_slot(g->page, i);
 
-		if (strcmp(s->vm, vm) == 0 && atomic_load(&s->gen) == gen)
-			return atomic_load(&s->state) == GUARD_RUNNING && guest_find(g, vm, gen);
+		if (atomic_load(&s->gen) == guest->gen && strcmp(s->vm, guest->vm) == 0)
+			return atomic_load(&s->state) == GUARD_RUNNING && !guest->gone;
 	}
 	return false;
 }
 
+bool guests_is_running(struct guests *g, const char *vm, uint64_t gen)
+{
+	const struct guest *guest = guest_find(g, vm, gen);
+
+	return guest && guest_is_running(g, guest);
+}
+
 bool guest_can_run(struct guests *g, const struct guest *guest, const struct volumes *volumes)
 {
-	return !guest->outgoing && !guest_is_incoming(g, guest) && guests_is_running(g, guest->vm, guest->gen) &&
+	return !guest->outgoing && !guest_is_incoming(g, guest) && guest_is_running(g, guest) &&
 	       guest_disks_are_served(g, guest, volumes);
 }
 

@@ -194,6 +194,7 @@ const char *guests_root(const struct guests *g);
 
 /* Is it there, and neither held nor frozen by the guard? */
 bool guests_is_running(struct guests *g, const char *vm, uint64_t gen);
+bool guest_is_running(const struct guests *g, const struct guest *guest);
 
 /* Whether it is running, is not migrating, and all its disks are served. */
 bool guest_can_run(struct guests *g, const struct guest *guest, const struct volumes *volumes);

@@ -5,6 +5,7 @@
 #include "agent/node/evidence_internal.h"
 #include "agent/node/links_internal.h"
 #include "agent/node/pools.h"
+#include "base/codec.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -77,9 +78,18 @@ static int compare_name(const void *name, const void *vm)
 	return strcmp(name, ((const struct store_vm *)vm)->spec.name);
 }
 
+/* A search touches ten pages of rows, and lists and alerts look up every VM. A hint is checked, so it may be old. */
 const struct store_vm *node_find_vm(const struct node *n, const char *name)
 {
-	return bsearch(name, n->vms, n->n_vms, sizeof *n->vms, compare_name); /* the store lists them by name */
+	uint16_t *hint = (uint16_t *)&n->vm_hints[fnv64(FNV64_START, name, strlen(name)) % ARRAY_LEN(n->vm_hints)];
+	const struct store_vm *row;
+
+	if (*hint < n->n_vms && compare_name(name, &n->vms[*hint]) == 0)
+		return &n->vms[*hint];
+	row = bsearch(name, n->vms, n->n_vms, sizeof *n->vms, compare_name); /* the store lists them by name */
+	if (row)
+		*hint = (uint16_t)(row - n->vms);
+	return row;
 }
 
 uint64_t node_changes(const struct node *n)

@@ -457,9 +457,9 @@ static void starting_step(struct node *n, struct instance *i, const struct judge
 	}
 }
 
-static struct judged judge(struct node *n, const struct consensus_view *raft, const char *vm, uint64_t gen)
+static struct judged judge(struct node *n, const struct consensus_view *raft, const struct store_vm *row, uint64_t gen)
 {
-	struct judged j = {.raft = raft, .row = node_find_vm(n, vm)};
+	struct judged j = {.raft = raft, .row = row};
 
 	j.deadline = atomic_load(&n->config.page->deadline);
 	j.lease = node_page_now(n) < j.deadline;
@@ -473,7 +473,7 @@ static struct judged judge(struct node *n, const struct consensus_view *raft, co
 /* Returns true when the instance is over and was dropped. */
 static bool instance_tick(struct node *n, struct instance *i, const struct consensus_view *raft)
 {
-	struct judged j = judge(n, raft, i->vm, i->gen);
+	struct judged j = judge(n, raft, i->row, i->gen);
 
 	switch (i->state) {
 	case INSTANCE_SAVING:
@@ -510,7 +510,7 @@ static const char *why_lost(const struct node *n, const struct store_vm *row)
 /* A placement of ours without an instance. */
 static void begin(struct node *n, const struct store_vm *row, const struct consensus_view *raft)
 {
-	struct judged j = judge(n, raft, row->spec.name, row->gen);
+	struct judged j = judge(n, raft, row, row->gen);
 	struct instance *i;
 
 	if (!may_start(n, &j)) /* L16's second half needs L6 too */
@@ -551,13 +551,24 @@ enum node_incoming node_incoming(struct node *n, const struct store_vm *row, cha
 
 void node_instances_step(struct node *n, const struct consensus_view *raft)
 {
+	bool has_instance[VMS_MAX] = {0}; /* in the order of the VMs */
+
 	node_started_recover(n, raft);
 	node_start_queue_step(n);
-	for (size_t i = 0; i < n->n_instances;)
-		if (!instance_tick(n, &n->instances[i], raft))
-			i++;
+	for (size_t i = 0; i < n->n_instances;) {
+		struct instance *in = &n->instances[i];
+
+		if (in->row_changes == 0 || in->row_changes != n->changes) /* rows move only in node_refresh() */
+			in->row = node_find_vm(n, in->vm);
+		in->row_changes = n->changes;
+		if (instance_tick(n, in, raft))
+			continue;
+		if (n->instances[i].row)
+			has_instance[n->instances[i].row - n->vms] = true;
+		i++;
+	}
 	for (size_t i = 0; i < n->n_vms; i++)
-		if (n->vms[i].owner == n->config.self && !node_instance(n, n->vms[i].spec.name))
+		if (!has_instance[i] && n->vms[i].owner == n->config.self && !node_instance(n, n->vms[i].spec.name))
 			begin(n, &n->vms[i], raft);
 	node_prepared_step(n);
 	node_started_step(n);
@@ -582,5 +593,5 @@ void node_instance_state(const struct node *n, const struct instance *i, char re
 	if (i->state == INSTANCE_EXPORTED)
 		word = node_export_is_ordered(n, i) ? "running" : "frozen";
 	memset(ret, 0, 16);
-	(void)snprintf(ret, 16, "%s", word);
+	text_fit(ret, 16, word);
 }

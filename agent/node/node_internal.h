@@ -50,6 +50,8 @@ struct instance_end {
 struct instance {
 	char vm[NAME_BYTES_MAX];
 	uint64_t gen;
+	const struct store_vm *row; /* of its VM, while the node's @changes are @row_changes; NULL: deleted */
+	uint64_t row_changes;
 	enum instance_state state;
 	struct start_place place;
 	uint64_t save_seq;
@@ -264,6 +266,7 @@ struct node {
 	node_id_t node_max; /* the highest number that a node ever had */
 	uint64_t gen_max;   /* the highest generation that was ever drawn */
 	struct store_vm *vms;
+	uint16_t vm_hints[8 * VMS_MAX]; /* by the hash of a name: its position in @vms when it was last found */
 	struct store_node *nodes;
 	struct store_power power;
 

@@ -5,6 +5,7 @@
 
 #include "base/codec.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 bool node_stands_by(const struct node *n, node_id_t node, const struct store_vm *row)
@@ -54,8 +55,15 @@ uint64_t node_rehearsal_inputs(struct node *n, const struct store_vm *row)
 	return fnv64(FNV64_START, numbers, sizeof numbers);
 }
 
+/* What the pass over each node's records needs of a row. The rows themselves are a page apart. */
+struct vm_key {
+	char name[NAME_BYTES_MAX];
+	node_id_t owner;
+};
+
 /* Records and VMs are both sorted by name, so one pass pairs them. */
-static void view_node(struct node *n, node_id_t node, const uint64_t *inputs, struct scheduler_vm *vms)
+static void view_node(struct node *n, node_id_t node, const struct vm_key *keys, const uint64_t *inputs,
+		      struct scheduler_vm *vms)
 {
 	size_t count, vm = 0;
 	const struct rehearsal *records = node_rehearsals(n, node, &count);
@@ -65,9 +73,9 @@ static void view_node(struct node *n, node_id_t node, const uint64_t *inputs, st
 
 		if (strcmp(r->kind, REHEARSAL_VM) != 0)
 			continue;
-		while (vm < n->n_vms && strcmp(n->vms[vm].spec.name, r->name) < 0)
+		while (vm < n->n_vms && strcmp(keys[vm].name, r->name) < 0)
 			vm++;
-		if (vm == n->n_vms || strcmp(n->vms[vm].spec.name, r->name) != 0 || n->vms[vm].owner == node)
+		if (vm == n->n_vms || strcmp(keys[vm].name, r->name) != 0 || keys[vm].owner == node)
 			continue;
 		if (r->result == REHEARSAL_FAILED)
 			vms[vm].cannot_start |= node_set_of(node);
@@ -94,14 +102,19 @@ static const uint64_t *all_inputs(struct node *n)
 void node_standbys_view(struct node *n, bool is_exact, struct scheduler_vm *vms)
 {
 	const uint64_t *inputs;
+	struct vm_key *keys;
 
 	if (!node_expects_rehearsals(n))
 		return;
 	inputs = is_exact ? all_inputs(n) : NULL;
+	keys = xcalloc(n->n_vms + 1, sizeof *keys);
 	for (size_t i = 0; i < n->n_vms; i++) {
+		memcpy(keys[i].name, n->vms[i].spec.name, sizeof keys[i].name);
+		keys[i].owner = n->vms[i].owner;
 		vms[i].unverified = n->vms[i].is_export ? 0 : ~node_set_of(n->vms[i].owner);
 		vms[i].cannot_start = 0;
 	}
 	for (size_t i = 0; i < n->n_nodes; i++)
-		view_node(n, n->nodes[i].node, inputs, vms);
+		view_node(n, n->nodes[i].node, keys, inputs, vms);
+	free(keys);
 }

@@ -12,6 +12,7 @@
 struct told {
 	char of[NAME_BYTES_MAX]; /* a volume's id, a VM's name, the number of a pool, POOL_DEFAULT or UNUSED_FILES */
 	size_t at;
+	bool has_text;            /* of a VM: most have none, so alerts and lists need not decode their reports */
 	uint64_t incarnation;     /* of a volume: each plan asks for it */
 	struct engine_pool *pool; /* owned */
 };
@@ -83,8 +84,10 @@ static void index_waits(struct told_index *index, const struct buf *b)
 	struct peer_wait w;
 	size_t at = 0, used;
 
-	for (; at < b->len && message_decode(&peer_wait_type, b->data + at, b->len - at, &w, &used) == 0; at += used)
+	for (; at < b->len && message_decode(&peer_wait_type, b->data + at, b->len - at, &w, &used) == 0; at += used) {
 		add(index, w.object, at, 0);
+		index->v[index->n - 1].has_text = w.text[0] != '\0';
+	}
 	made(index);
 }
 
@@ -156,17 +159,27 @@ uint64_t node_told_incarnation(const struct node *n, node_id_t node, const char 
 	return t ? t->incarnation : 0;
 }
 
-struct peer_wait node_report_of(const struct node *n, node_id_t node, const char *object)
+static const struct buf *waits_of(const struct node *n, node_id_t node)
 {
-	const struct buf *b = node == n->config.self ? &n->waits_told : &n->leader_nodes[node].waits;
+	return node == n->config.self ? &n->waits_told : &n->leader_nodes[node].waits;
+}
+
+static const struct told *find_wait(const struct node *n, node_id_t node, const char *object)
+{
 	struct told_index *index = &((struct node *)n)->told_waits[node];
-	struct peer_wait w;
-	const struct told *t;
 
 	CHECK(node <= NODES_MAX);
 	if (!index->good)
-		index_waits(index, b);
-	t = find(index, object);
+		index_waits(index, waits_of(n, node));
+	return find(index, object);
+}
+
+struct peer_wait node_report_of(const struct node *n, node_id_t node, const char *object)
+{
+	const struct told *t = find_wait(n, node, object);
+	const struct buf *b = waits_of(n, node);
+	struct peer_wait w;
+
 	if (t && message_decode(&peer_wait_type, b->data + t->at, b->len - t->at, &w, NULL) == 0)
 		return w;
 	return (struct peer_wait){0};
@@ -174,7 +187,12 @@ struct peer_wait node_report_of(const struct node *n, node_id_t node, const char
 
 void node_wait(const struct node *n, node_id_t node, const char *object, char ret[REASON_BYTES_MAX])
 {
-	const struct peer_wait w = node_report_of(n, node, object);
+	const struct told *t = find_wait(n, node, object);
+	struct peer_wait w;
 
+	memset(ret, 0, REASON_BYTES_MAX);
+	if (!t || !t->has_text)
+		return;
+	w = node_report_of(n, node, object);
 	memcpy(ret, w.text, sizeof w.text);
 }

@@ -110,7 +110,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 }
 
 static enum scheduler_out out_of(const struct node *n, const struct consensus_view *raft, const struct store_vm *row,
-				 const struct leader_vm *v)
+				 const struct leader_vm *v, usec_t now)
 {
 	if (row->owner == 0)
 		return SCHEDULER_IN;
@@ -118,8 +118,8 @@ static enum scheduler_out out_of(const struct node *n, const struct consensus_vi
 		return SCHEDULER_STOPPED;
 	if (n->vm_devices[row - n->vms].ties) /* every placement is movable until that is withdrawn */
 		return SCHEDULER_IN;
-	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now_of(n)))     /* L8 */
-		return now_of(n) >= node_failover_at(n, row) ? SCHEDULER_LAPSED : SCHEDULER_IN; /* L70 */
+	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now))     /* L8 */
+		return now >= node_failover_at(n, row) ? SCHEDULER_LAPSED : SCHEDULER_IN; /* L70 */
 	return SCHEDULER_IN;
 }
 
@@ -160,7 +160,8 @@ static void view_first_start(struct node *n, const struct scheduler_view *view, 
 	vm->first_start_since = is_due ? v->first_start_since : 0;
 }
 
-static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *raft, const struct store_vm *row)
+static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *raft, const struct store_vm *row,
+				   usec_t now)
 {
 	const struct leader_vm *v = node_leader_vm(n, row);
 	struct scheduler_vm ret = {
@@ -175,7 +176,7 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		.busy = v->busy != 0,
 		.networks = n->vm_networks[row - n->vms],
 		.ending = row->end_gen >= row->gen,
-		.out = out_of(n, raft, row, v),
+		.out = out_of(n, raft, row, v, now),
 		.failed = v->failed,
 		.why = v->why,
 		.elsewhere = v->stopped_gen == row->gen && node_fails_repeatedly(n, row),
@@ -211,7 +212,7 @@ void node_view(struct node *n, const struct consensus_view *raft, struct schedul
 				       .guests_max = node_slots(n)};
 	node_disks_view(n, ret);
 	for (size_t i = 0; i < n->n_vms; i++)
-		(*ret_vms)[i] = view_vm(n, raft, &n->vms[i]);
+		(*ret_vms)[i] = view_vm(n, raft, &n->vms[i], ret->now);
 	for (size_t i = 0; i < n->n_vms && n->rules.is_used; i++)
 		view_rules(n, &n->vms[i], ret->now, &(*ret_vms)[i]);
 	node_standbys_view(n, false, *ret_vms);

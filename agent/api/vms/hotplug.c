@@ -153,13 +153,22 @@ int method_volume_released(struct api *api, const struct msgpack_object *params,
 	return 0;
 }
 
-static void find_nic_alert(struct trouble_list *l, const struct store_vm *vm)
+bool hotplug_is_pending(const struct node *node, const struct store_vm *vm, struct peer_wait *ret)
 {
-	struct peer_wait report = {0};
+	char text[REASON_BYTES_MAX] = "";
 
 	if (vm->owner)
-		report = restart_complete(node_report_of(l->api->node, vm->owner, vm->spec.name));
-	if (report.nic_failure[0])
+		node_wait(node, vm->owner, vm->spec.name, text);
+	if (text[0])
+		*ret = restart_complete(node_report_of(node, vm->owner, vm->spec.name));
+	return text[0] != '\0';
+}
+
+static void find_nic_alert(struct trouble_list *l, const struct store_vm *vm)
+{
+	struct peer_wait report;
+
+	if (hotplug_is_pending(l->api->node, vm, &report) && report.nic_failure[0])
 		trouble_add(l, &core_alerts[ALERT_NIC_NOT_APPLIED], vm->spec.name, "vm %s: %s", vm->spec.name,
 			    report.nic_failure);
 }

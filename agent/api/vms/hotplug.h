@@ -30,4 +30,7 @@ int method_volume_released(struct api *api, const struct msgpack_object *params,
 
 void hotplug_find_alerts(struct trouble_list *l);
 
+/* Does @vm lack a change, according to its node? Only then can a change have failed, and @ret is that node's report. */
+bool hotplug_is_pending(const struct node *node, const struct store_vm *vm, struct peer_wait *ret);
+
 #endif

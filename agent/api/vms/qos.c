@@ -4,6 +4,7 @@
 
 #include "agent/api/feature.h"
 #include "agent/api/vms/holds.h"
+#include "agent/api/vms/hotplug.h"
 #include "agent/api/vms/restart.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/node/growth.h"
@@ -128,11 +129,9 @@ void qos_find_alerts(struct trouble_list *l)
 	const struct store_vm *vms = node_vms(l->api->node, &n);
 
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
-		struct peer_wait report = {0};
+		struct peer_wait report;
 
-		if (vm->owner)
-			report = restart_complete(node_report_of(l->api->node, vm->owner, vm->spec.name));
-		if (report.qos_failure[0])
+		if (hotplug_is_pending(l->api->node, vm, &report) && report.qos_failure[0])
 			(void)trouble_add(l, &core_alerts[ALERT_QOS_NOT_APPLIED], vm->spec.name, "vm %s: %s",
 					  vm->spec.name, report.qos_failure);
 	}
