@@ -33,6 +33,7 @@ kedge_program(kedged SOURCES
   storage.c
   vitals.c
   vm_start.c
+  vm_waits.c
   witness.c
   LINK kedge_api PkgConfig::INIH)
 kedge_install_beside(kedged)

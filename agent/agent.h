@@ -6,6 +6,7 @@
 #include "agent/api/feature.h"
 #include "agent/config.h"
 #include "agent/machine_check.h"
+#include "agent/memory.h"
 #include "agent/refusals.h"
 #include "agent/host/host.h"
 #include "agent/image/image.h"
@@ -80,6 +81,7 @@ struct agent {
 	struct logs *logs;
 	char guest_dir[PATH_BYTES_MAX]; /* see agent/host/guest_files.h */
 	struct cards *cards;
+	struct comparison *comparisons; /* of vm_waits.c, by slot */
 	struct refusals refusals;
 	struct hung hung;
 	struct address_check address_check;
@@ -115,6 +117,7 @@ struct agent {
 	bool is_checkpointing, is_hashing;
 	bool is_reserving, is_trimming;
 	uv_work_t trimming;
+	struct memory_gap gap;
 	usec_t next_checkpoint, next_hash, next_info, next_reserve, next_making, next_trim;
 	uint64_t checkpointed; /* store_applied() then */
 	uint64_t wal_moved;    /* store_wal_bytes() then */
@@ -197,6 +200,11 @@ bool witness_read_hello(const struct agent *agent, node_id_t from, const uint8_t
 
 /* Node, guests, volumes and images, which need the net. */
 int rooms_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- vm_waits.c ---- */
+
+/* Report what a VM of this node gets only with its next start. As struct images_config has it; @ctx is the agent. */
+void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *report);
 
 /* ---- service_loop.c, service_port.c, service_status.c: the service loop, as the core sees it ---- */
 

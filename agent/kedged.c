@@ -12,7 +12,6 @@
 
 #include <errno.h>
 #include <getopt.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,8 +26,6 @@
 #define GUARD_PATIENCE    (5 * USEC_PER_SEC)
 #define THAW_PATIENCE     (40 * USEC_PER_SEC) /* at a stop; a freeze may take 30 s */
 #define THAW_STOP_TIMEOUT "EXTEND_TIMEOUT_USEC=50000000"
-#define ARENA_SLACK_BYTES (256 << 10)
-#define MMAP_FROM_BYTES   (1 << 20)
 #define WORKERS           "48" /* more than all uploads and peer handshakes together */
 
 _Noreturn void agent_fatal(void *ctx, const char *why)
@@ -225,6 +222,7 @@ static void parts_step(struct agent *agent, usec_t now)
 	link_counts_step(agent);
 	next_hops_step(agent);
 	memory_step(agent, now);
+	memory_keep_gap(&agent->gap, now);
 	tell_leadership(agent);
 	log_unreadable(agent);
 	vitals_step(agent);
@@ -337,6 +335,8 @@ static void release(struct agent *agent)
 	agent->store = store_close(agent->store);
 	self_close(agent);
 	buf_free(&agent->started);
+	free(agent->comparisons);
+	free(agent->gap.end);
 	agent->pki = pki_free(agent->pki);
 }
 
@@ -483,14 +483,6 @@ static enum what parse(int argc, char **argv, const char **ret_path)
 	return optind == argc ? what : WHAT_NOTHING;
 }
 
-/* glibc raises both thresholds after a large block is freed, and malloc_trim() leaves the end of a thread's arena
- * alone. A single arena would avoid that too, but the core loop would share its lock with all other threads. */
-static void limit_arenas(void)
-{
-	(void)mallopt(M_TRIM_THRESHOLD, ARENA_SLACK_BYTES);
-	(void)mallopt(M_MMAP_THRESHOLD, MMAP_FROM_BYTES);
-}
-
 static int run(char **argv, const char *path, bool only_check)
 {
 	static struct agent agent;
@@ -516,7 +508,7 @@ static int run(char **argv, const char *path, bool only_check)
 	if (net_pki_is_witness(agent.config.cert))
 		return witness_run(&agent);
 	resident_lock_code();
-	limit_arenas();
+	memory_limit_arenas();
 	(void)setenv("UV_THREADPOOL_SIZE", WORKERS,
 		     0); /* before the first: long work must not keep short work waiting */
 	CHECK(uv_loop_init(&agent.loop) == 0 && uv_loop_configure(&agent.loop, UV_METRICS_IDLE_TIME) == 0);

@@ -180,63 +180,6 @@ static bool excludes_cb(void *ctx, uint32_t number)
 	       net_peer_level(agent->net, number_node(number)) < store_level(agent->store);
 }
 
-/* What a VM that runs here gets only with its next start: its process says what it has. */
-static void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *report)
-{
-	char *ret = report->text;
-	const struct agent *agent = ctx;
-	const struct guard_slot *slot = NULL;
-	struct buf args = {0};
-	char path[64];
-	size_t n;
-
-	if (node_vm_hangs(agent->node, vm->spec.name)) {
-		(void)snprintf(ret, REASON_BYTES_MAX,
-			       "QEMU cannot be killed because a disk of its node hangs; repair the disk or power off "
-			       "the node");
-		return;
-	}
-	for (size_t i = 0; i < SLOTS_MAX && !slot; i++) {
-		slot = guard_slot(agent->page, i);
-		if (atomic_load(&slot->gen) != vm->gen || strcmp(slot->vm, vm->spec.name) != 0)
-			slot = NULL;
-	}
-	if (!slot || atomic_load(&slot->pid) == 0) {
-		images_cdroms_describe(agent->images, vm, ret);
-		return;
-	}
-	(void)snprintf(path, sizeof path, "/proc/%llu/cmdline", (unsigned long long)atomic_load(&slot->pid));
-	if (file_read(path, FRAME_BYTES_MAX, &args, NULL) == 0) {
-		const struct store_volume *disks = node_disks(agent->node, vm, &n);
-		const char *missing = guests_missing_disks(agent->guests, vm->spec.name, vm->gen);
-		const char *nic_failure = cards_failure(agent->cards, vm->spec.name, vm->gen);
-		struct hypervisor_platform platform;
-		struct vm_spec spec;
-
-		platform_cb(ctx, vm->spec.name, &platform);
-		restart_explain(
-			&args, vm,
-			restart_live_size(vm, &platform.qos, guests_live_size(agent->guests, vm->spec.name, vm->gen)),
-			missing ? NULL : disks, missing ? 0 : n, nic_failure != NULL, report);
-		guests_report_disks(agent->guests, vm, report);
-		restart_add(report->nic_failure, nic_failure);
-		restart_add(report->qos_failure, guests_qos_problem(agent->guests, vm->spec.name, vm->gen));
-		restart_add(ret, nic_failure);
-		restart_add(ret, missing);
-		restart_add(ret, report->qos_failure);
-		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));
-		restart_explain_platform(&args, &platform, report);
-		if (guests_use_kvm(agent->guests))
-			restart_explain_emulation(&args, ret);
-		spec_of_vm(agent->store, vm->spec.name, &spec);
-		restart_explain_container(&args, &spec.container, ret);
-		start_stamp_compare(agent->store, agent->guest_dir, vm, &spec, &args, report);
-		report->gen = cards_are_changing(agent->cards, vm->spec.name, vm->gen) ? 0 : vm->gen;
-		report->check = guests_health(agent->guests, vm->spec.name, vm->gen);
-	}
-	buf_free(&args);
-}
-
 /* ---- opening ---- */
 
 static int open_node(struct agent *agent, struct err *e)

@@ -49,6 +49,7 @@ static void check_cb(uv_check_t *check)
 	usec_t began = clock_boottime();
 
 	service_note_time(s);
+	memory_keep_gap(&s->gap, began);
 	FEATURES_WITH (prepare) {
 		bridge_catch_up(api->core->bridge); /* it may authenticate clients */
 		has_more |= (*f)->prepare(api);
@@ -221,6 +222,7 @@ bool service_free(struct agent *agent)
 	buf_free(&s->ca.cert);
 	buf_free(&s->ca.cross);
 	buf_free(&s->ca.key);
+	free(s->gap.end);
 	free(s);
 	agent->service = NULL;
 	return true;

@@ -33,6 +33,7 @@ struct service {
 	usec_t active_at, resumed_at; /* when the loop last ran, and last did so after a stall */
 	struct api api;
 	struct alerts *alerts;
+	struct memory_gap gap;
 	struct refusals refusals;
 	struct core_status status;
 	struct pki_ca ca; /* without the secret */

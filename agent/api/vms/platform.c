@@ -28,11 +28,8 @@ static enum hypervisor_devices device_set(const char *name)
 	return strcmp(name, "legacy") == 0 ? HYPERVISOR_LEGACY : HYPERVISOR_VIRTIO;
 }
 
-void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret)
+void platform_of_spec(const struct vm_spec *spec, struct images *images, struct hypervisor_platform *ret)
 {
-	struct vm_spec *spec = xcalloc(1, sizeof *spec);
-
-	spec_of_vm(store, vm, spec);
 	*ret = (struct hypervisor_platform){.devices = device_set(spec->devices),
 					    .passes_com1 = strcmp(spec->com1, "passthrough") == 0,
 					    .is_uefi = strcmp(spec->firmware, "uefi") == 0,
@@ -62,5 +59,12 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 	for (size_t i = 0; i < spec->n_cdrom; i++)
 		if (strcmp(spec->cdrom[i], CDROM_EMPTY) != 0)
 			images_cdrom_path(images, spec->cdrom[i], ret->media[i]);
-	free(spec);
+}
+
+void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret)
+{
+	struct vm_spec spec;
+
+	spec_of_vm(store, vm, &spec);
+	platform_of_spec(&spec, images, ret);
 }

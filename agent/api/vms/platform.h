@@ -6,7 +6,10 @@
 #include "hypervisor/hypervisor.h"
 #include "agent/image/image.h"
 
+struct vm_spec;
+
 /* [loop] A drive whose image is not on this node is empty. */
 void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret);
+void platform_of_spec(const struct vm_spec *spec, struct images *images, struct hypervisor_platform *ret);
 
 #endif
