@@ -81,6 +81,7 @@ struct api {
 	struct jobs *jobs;
 	struct disk_stream *disk_streams;
 	struct list_cache *list_cache; /* NULL: empty */
+	uint64_t addresses_agreed;     /* store_changes() when every guest used the address that its NIC allows */
 	bool is_leader_silent;         /* while a status is answered here in place of a leader that grants leases */
 
 	const struct principal *caller; /* while a method's handler runs; NULL otherwise */

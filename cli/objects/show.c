@@ -445,19 +445,20 @@ static void print_status(const struct args *args, const struct msgpack_object *s
 int command_status(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_and_maybe_print(args, "status", &answer, e);
+	int rc = ask_call(args, ASK_READ, "status", ARGS(ARG_IF(!args->json, ARG_BOOL("brief", true))), &answer, e);
 
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
 	if (args->check && rc < 0) {
 		(void)printf("unknown: %s\n", e->text);
 		rc = CHECK_UNKNOWN;
 	} else if (args->check) {
 		rc = check(answer.result, args->json);
-	} else if (rc > 0) {
+	} else if (rc == 0 && !args->json) {
 		if (witness_answered(answer.result))
 			witness_print_status(answer.result);
 		else
 			print_status(args, answer.result);
-		rc = 0;
 	}
 	rpc_free(&answer);
 	return rc;

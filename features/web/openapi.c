@@ -218,10 +218,11 @@ static json_t *param_schema(const json_t *param)
 	return strcmp(type, "array") == 0 ? array_of(json_object()) : typed(type);
 }
 
-/* With it, the result of `status` would lack its required keys. */
+/* With these, the result of `status` would lack its required keys. */
 static bool is_hidden(const json_t *param)
 {
-	return strcmp(member_text(param, "name"), "level_only") == 0;
+	return strcmp(member_text(param, "name"), "level_only") == 0 ||
+	       strcmp(member_text(param, "name"), "brief") == 0;
 }
 
 static json_t *parameter(const char *name, const char *in, bool is_required, const char *description, json_t *schema)

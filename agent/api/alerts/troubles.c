@@ -315,8 +315,12 @@ static void find_of_addresses(struct trouble_list *l)
 	struct store *store = l->api->store;
 	size_t n = 0, n_vms, others;
 	const struct store_vm *vms = node_vms(l->api->node, &n_vms);
-	struct lan_given *given = xcalloc(n_vms * VM_CARDS_MAX + 1, sizeof *given);
+	struct lan_given *given;
 
+	if (l->api->addresses_agreed == store_changes(store))
+		return;
+	l->api->addresses_agreed = node_changes(l->api->node); /* its rows may lag behind the store */
+	given = xcalloc(n_vms * VM_CARDS_MAX + 1, sizeof *given);
 	for (size_t i = 0; i < n_vms; i++)
 		if (vms[i].spec.run)
 			n += networks_given_to(store, vms[i].spec.name, given + n);
@@ -332,10 +336,12 @@ static void find_of_addresses(struct trouble_list *l)
 		if (others == 0)
 			continue;
 		spec_of_vm(store, given[i].vm, &spec);
-		if (others >= spec.n_networks) /* or it may be that of another card */
-			trouble_add(l, &core_alerts[ALERT_VM_ADDRESS_MISMATCH], given[i].vm,
-				    "vm %s uses the address %s, but its NIC only allows %s", given[i].vm, answers,
-				    given[i].address);
+		if (others < spec.n_networks) /* it may be that of another card */
+			continue;
+		l->api->addresses_agreed = 0;
+		trouble_add(l, &core_alerts[ALERT_VM_ADDRESS_MISMATCH], given[i].vm,
+			    "vm %s uses the address %s, but its NIC only allows %s", given[i].vm, answers,
+			    given[i].address);
 	}
 	free(given);
 }

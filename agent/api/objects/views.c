@@ -299,8 +299,24 @@ static void pack_reason(struct pack *p, const struct store_vm *vm, const struct 
 		     !waits[0] && !vm->deleting && strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0);
 }
 
-static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, bool is_detailed)
+/* How much is shown of a VM. */
+enum detail { WITHOUT_DEFINITION, AS_LISTED, IN_FULL };
+
+static void pack_row_definition(struct pack *p, const struct store_vm *vm)
 {
+	pack_kv_str(p, "kernel", vm->spec.kernel);
+	pack_kv_str(p, "initrd", vm->spec.initrd);
+	pack_kv_str(p, "kernel_digest", vm->kernel_digest[0] ? vm->kernel_digest : NULL);
+	pack_kv_str(p, "initrd_digest", vm->initrd_digest[0] ? vm->initrd_digest : NULL);
+	pack_kv_str(p, "cmdline", vm->spec.cmdline);
+	pack_kv_u64(p, "priority", vm->spec.priority);
+	pack_kv_str(p, "uuid", vm->spec.uuid);
+	pack_kv_str(p, "mac", vm->mac);
+}
+
+static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, enum detail detail)
+{
+	bool is_detailed = detail == IN_FULL;
 	char answers[REASON_BYTES_MAX], since[32];
 	struct store_node room;
 	struct vm_live live;
@@ -324,14 +340,8 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_u64(p, "generation", vm->gen);
 	pack_kv_u64(p, "vcpus", vm->spec.vcpus);
 	pack_kv_u64(p, "memory_bytes", vm->spec.memory_bytes);
-	pack_kv_str(p, "kernel", vm->spec.kernel);
-	pack_kv_str(p, "initrd", vm->spec.initrd);
-	pack_kv_str(p, "kernel_digest", vm->kernel_digest[0] ? vm->kernel_digest : NULL);
-	pack_kv_str(p, "initrd_digest", vm->initrd_digest[0] ? vm->initrd_digest : NULL);
-	pack_kv_str(p, "cmdline", vm->spec.cmdline);
-	pack_kv_u64(p, "priority", vm->spec.priority);
-	pack_kv_str(p, "uuid", vm->spec.uuid);
-	pack_kv_str(p, "mac", vm->mac);
+	if (detail != WITHOUT_DEFINITION)
+		pack_row_definition(p, vm);
 	if (is_detailed) {
 		vm_nics_pack_macs(api, vm->spec.name, p);
 		shutdown_pack(api, vm, p);
@@ -346,11 +356,12 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_str(p, "next_start", live.restart[0] ? live.restart : NULL);
 	pack_key(p, "migration");
 	migration_pack(api, vm, p);
-	spec_show_vm(api, vm, p);
+	if (detail != WITHOUT_DEFINITION)
+		spec_show_vm(api, vm, p);
 	pack_end(p);
 }
 
-static bool pack_vm_list(struct api *api, struct listing *l)
+static bool pack_vm_list(struct api *api, struct listing *l, enum detail detail)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(api->node, &n);
@@ -363,7 +374,7 @@ static bool pack_vm_list(struct api *api, struct listing *l)
 		const struct store_vm *vm = &vms[l->next++];
 
 		if (!vm->is_export && scope_shows(api, api->caller, "vm", vm->spec.name))
-			pack_vm(api, &l->p, vm, false);
+			pack_vm(api, &l->p, vm, detail);
 		if (clock_boottime() >= l->until)
 			return false;
 	}
@@ -376,7 +387,7 @@ bool view_vms(struct api *api, struct listing *l)
 {
 	if (l->next == 0)
 		pack_map(&l->p);
-	if (!pack_vm_list(api, l))
+	if (!pack_vm_list(api, l, AS_LISTED))
 		return false;
 	pack_end(&l->p);
 	return true;
@@ -404,7 +415,7 @@ bool view_vm(struct api *api, struct pack *p, const char *name)
 		return false;
 	pack_map(p);
 	pack_key(p, "vm");
-	pack_vm(api, p, &vm, true);
+	pack_vm(api, p, &vm, IN_FULL);
 	pack_detaching(api, p, &vm);
 	pack_end(p);
 	return true;
@@ -466,7 +477,7 @@ static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 	pack_kv_bool(p, "stale", is_local);
 }
 
-bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum)
+bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum, bool is_brief)
 {
 	enum { CLUSTER, VMS, VOLUMES, TROUBLES, REST };
 	struct consensus_view raft;
@@ -479,7 +490,7 @@ bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum)
 		l->part = VMS;
 	}
 	if (l->part == VMS) {
-		if (!pack_vm_list(api, l))
+		if (!pack_vm_list(api, l, is_brief ? WITHOUT_DEFINITION : AS_LISTED))
 			return false;
 		l->part = VOLUMES;
 	}

@@ -16,7 +16,7 @@ struct node_view {
 void view_look_at(struct api *api, const struct store_node *node, const struct consensus_view *raft,
 		  struct node_view *ret);
 /* These return false where the list goes on in the next turn. */
-bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum);
+bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum, bool is_brief);
 bool view_vms(struct api *api, struct listing *l);
 bool view_volumes(struct api *api, struct listing *l);
 /* "volumes": [...] inside a map. */

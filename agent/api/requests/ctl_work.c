@@ -120,7 +120,7 @@ void ctl_answer_locally(struct request *r)
 	forget_list(r);
 	r->listing.until = USEC_INFINITY;
 	r->ctl->api->caller = &r->who;
-	CHECK(view_status(r->ctl->api, &r->listing, true, api->is_leader_silent));
+	CHECK(view_status(r->ctl->api, &r->listing, true, api->is_leader_silent, false));
 	api->is_leader_silent = false;
 	r->ctl->api->caller = NULL;
 	ctl_succeed(r, &r->listed);

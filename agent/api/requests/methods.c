@@ -63,6 +63,7 @@ static uint64_t get_number(const struct msgpack_object *params, const char *key,
 
 static const struct param params_status[] = {
 	{"level_only", PARAM_BOOLEAN, .help = "all but the cluster feature level may be omitted"},
+	{"brief", PARAM_BOOLEAN, .help = "the definitions of the VMs may be omitted"},
 	{0},
 };
 
@@ -70,7 +71,8 @@ static int status(struct api *api, const struct msgpack_object *params, struct l
 {
 	(void)e;
 	if (!get_flag(params, "level_only"))
-		return view_status(api, l, get_flag(params, "stale"), true) ? 0 : METHOD_GOES_ON;
+		return view_status(api, l, get_flag(params, "stale"), true, get_flag(params, "brief")) ? 0
+												       : METHOD_GOES_ON;
 	pack_map(&l->p);
 	pack_kv_u64(&l->p, "level", store_level(api->store));
 	pack_end(&l->p);

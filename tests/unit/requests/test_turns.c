@@ -220,7 +220,7 @@ int net_peer_send(struct net *net KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, con
 }
 
 bool view_status(struct api *a KEDGE_UNUSED, struct listing *l KEDGE_UNUSED, bool is_local KEDGE_UNUSED,
-		 bool quorum KEDGE_UNUSED)
+		 bool quorum KEDGE_UNUSED, bool is_brief KEDGE_UNUSED)
 {
 	return true;
 }
