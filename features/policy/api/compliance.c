@@ -235,7 +235,7 @@ static bool advance(struct api *api, const struct policy_spec *p, struct complia
 	if (!ops || strcmp(p->effect, "default") == 0)
 		return true;
 	while (store_resource_names(api->store, ops->kind->name, scan->after, name, 1)) {
-		void *spec = xcalloc(1, ops->kind->size);
+		void *spec = xrealloc(NULL, ops->kind->size); /* loading clears it */
 		struct store_resource row;
 		struct policy_object o = policies_load(api, ops, name[0], &row, spec);
 		bool is_selected = policy_selects(p, &o) && compliance_judges(api, ops, o.name);
@@ -291,6 +291,17 @@ int method_compliance_results(struct api *api, const struct msgpack_object *para
 
 /* ---- the leader's counts ---- */
 
+/* Would another scan give the same counts? Without conditions on a status, and without exemptions, which expire, they
+ * depend only on the state. */
+static bool is_current(struct api *api, const struct policy *p)
+{
+	for (size_t i = 0; i < p->spec.n_conditions; i++)
+		if (!condition_spec_path(&p->spec.conditions[i]))
+			return false;
+	return p->is_counted && p->counted_changes == store_changes(api->store) && p->spec.n_exemptions == 0 &&
+	       kind_named(p->spec.applies_to) == &vm_kind;
+}
+
 void compliance_step(struct api *api, usec_t now)
 {
 	static const struct principal self = {.role = NET_ROLE_ADMIN};
@@ -300,6 +311,8 @@ void compliance_step(struct api *api, usec_t now)
 	if (policy_state(api)->policies && now < policy_state(api)->policies->next_step)
 		return;
 	all = policies_of(api);
+	while (all->scan.policy < all->n && !all->scan.after[0] && is_current(api, all->v[all->scan.policy]))
+		all->scan.policy++;
 	if (all->scan.policy >= all->n || !node_leads(api->node)) {
 		for (size_t i = 0; i < all->n; i++)
 			all->v[i]->is_counted &= node_leads(api->node);
@@ -309,10 +322,13 @@ void compliance_step(struct api *api, usec_t now)
 	}
 	all->next_step = now + SLICE_EVERY;
 	p = all->v[all->scan.policy];
+	if (!all->scan.after[0])
+		all->scan.changes = node_changes(api->node);
 	api->caller = &self;
 	if (advance(api, &p->spec, &all->scan, NULL)) {
 		memcpy(p->counts, all->scan.counts, sizeof p->counts);
 		p->is_counted = true;
+		p->counted_changes = all->scan.changes;
 		all->scan = (struct compliance_scan){.policy = all->scan.policy + 1};
 	}
 	api->caller = NULL;

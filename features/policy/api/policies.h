@@ -14,7 +14,8 @@ enum compliance_result { COMPLIANCE_PASSED, COMPLIANCE_VIOLATED, COMPLIANCE_EXEM
 struct policy {
 	struct policy_spec spec;
 	uint64_t revision;
-	bool is_counted; /* by this leader */
+	bool is_counted;          /* by this leader */
+	uint64_t counted_changes; /* of the store, when that scan began */
 	uint32_t counts[COMPLIANCE_RESULTS];
 };
 
@@ -25,6 +26,7 @@ struct policies {
 
 	struct compliance_scan { /* the leader's, in progress */
 		size_t policy;
+		uint64_t changes; /* of the store, when the scan of @policy began */
 		char after[NAME_BYTES_MAX];
 		uint32_t counts[COMPLIANCE_RESULTS];
 		bool has_selected; /* an object up to @after */

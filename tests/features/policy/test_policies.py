@@ -151,6 +151,16 @@ class Documents(Case):
         self.assertTrue(self.is_denied(vm("other", disks=SINGLE, labels=labels)))
         self.assertTrue(self.is_denied(document("volume", "safe.root", size="1MiB", replicas=1)))
 
+    def test_the_counts_follow_a_change(self):
+        def await_violations(count):
+            line = f'kedge_policy_violations{{policy="rule"}} {count}'
+            self.until(lambda: line in self.c.kedge(self.c.leader(), "metrics", json=False), line)
+
+        self.define(REPLICAS, effect="audit", selector={"counted": "a"})
+        await_violations(0)
+        self.c.apply(1, vm("counted", disks=SINGLE, labels={"counted": "a"}))
+        await_violations(1)
+
     def test_an_exemption_expires(self):
         def exempt(seconds):
             expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + seconds))
