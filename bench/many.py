@@ -8,6 +8,8 @@ usage: bench/many.py [--nodes N] [--vms N] [--disks] [--compare ROUNDS]"""
 import argparse
 import contextlib
 import os
+import pathlib
+import resource
 import shutil
 import statistics
 import sys
@@ -44,6 +46,7 @@ os.environ["LD_PRELOAD"] = os.path.join(FROM, "bench_machine.so")
 import harness  # noqa: E402
 import previous  # noqa: E402
 import processes  # noqa: E402
+import stand_ins  # noqa: E402
 
 if harness.IS_SMOKE:
     IDLE_S = SETTLE_S = 1
@@ -152,24 +155,47 @@ def filled(nodes, n, extra, say):
         yield cluster
 
 
+def request_seconds(node):
+    """The CPU time of the node's service loop, and of all commands that have ended."""
+    threads = pathlib.Path("/proc/%d/task" % node.kedged.pid).iterdir()
+    service = next(t for t in sorted(threads, key=lambda t: int(t.name)) if (t / "comm").read_bytes() == b"service\n")
+    commands = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return int((service / "schedstat").read_bytes().split()[0]) / 1e9 + commands.ru_utime + commands.ru_stime
+
+
+def time_status(cluster, leader, *flags):
+    """The median time and the mean CPU time, in ms."""
+    before, times = request_seconds(cluster.node(leader)), []
+    for _ in range(15):
+        began = time.monotonic()
+        cluster.command(leader, "status", *flags)
+        times.append(1000 * (time.monotonic() - began))
+    return statistics.median(times), 1000 * (request_seconds(cluster.node(leader)) - before) / len(times)
+
+
+def has_rehearsed(cluster):
+    """The nodes are not idle before. A release without rehearsals refuses the request."""
+    result = stand_ins.call(cluster.node(1), "rehearsal.list")
+    return result is None or result["complete"]
+
+
 def compare(nodes, n, extra, rounds):
     def one_round():
         with tempfile.TemporaryDirectory(prefix="kedge-many-") as folder:
             os.replace(programs(FROM if harness.BUILD == BUILD else harness.BUILD), folder)
             with previous.using(folder), filled(nodes, n, extra, lambda *_, **__: None) as cluster:
+                cluster.wait_for(lambda: has_rehearsed(cluster), 3 * WAIT_S, "all VMs are rehearsed", poll=2)
                 leader = cluster.leader()
                 before = agents(cluster)[leader - 1]
                 time.sleep(IDLE_S)
-                idle, times = agents(cluster)[leader - 1], []
-                for _ in range(15):
-                    began = time.monotonic()
-                    cluster.command(leader, "status")
-                    times.append(1000 * (time.monotonic() - began))
-                return idle[0], 100 * (idle[1] - before[1]) / IDLE_S, statistics.median(times)
+                idle = agents(cluster)[leader - 1]
+                return (idle[0], 100 * (idle[1] - before[1]) / IDLE_S, *time_status(cluster, leader),
+                        time_status(cluster, leader, "--json")[1])
 
     now, earlier = previous.in_turn(rounds, one_round)
     previous.heading("the leader, min/median/max")
-    for i, what in enumerate(("MiB of memory", "% of a core while idle", "ms for kedge status")):
+    for i, what in enumerate(("MiB of memory", "% of a core while idle", "ms for kedge status",
+                              "  of CPU, service loop and CLI", "  the same with --json")):
         previous.row(what, [r[i] for r in now], [r[i] for r in earlier], "%.1f")
 
 
