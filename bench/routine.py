@@ -214,7 +214,8 @@ class Site:
             self.wait(lambda: self.c.vm(1, "vm")["node"] != first, "the VM has moved")
 
         self.kedge("vm", "start", "vm", "--wait")
-        reflinks.wait_idle(self.c, 1)  # or the new primary would compare the extents of the last resync
+        for i in NODES:
+            reflinks.wait_idle(self.c, i)  # or the new primary would compare the extents of the last resync
         first = self.c.vm(1, "vm")["node"]
         self.row("drain", work)
 
