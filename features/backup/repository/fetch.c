@@ -282,7 +282,8 @@ static int copy_wanted(struct restore *s, struct err *e)
 
 	if (rc < 0)
 		return rc;
-	s->writes = s->r->lock.outlasts = true;
+	s->r->lock.outlasts = true;
+	s->writes = true;
 	for (size_t i = 0; i < s->inputs.n_disks; i++)
 		planners[i] = planner_of(s, i);
 	while (rc == 0 && demand.n_complete < s->inputs.n_disks) {

@@ -140,8 +140,10 @@ static void link_fallback_bases(const struct copy *c, const struct older_copy *o
 	for (size_t i = COUNT(struct target_file, &files); i-- > 0;) {
 		const struct id *shadow = &ITEMS(struct target_file, &files)[i].id, base = shadow_fallback_base(shadow);
 
-		(void)linkat(older->fd, target_name(REPOSITORY_SHADOWS, shadow).text, c->directory.directory,
-			     shadow_base_name(&base).text, 0);
+		if (linkat(older->fd, target_name(REPOSITORY_SHADOWS, shadow).text, c->directory.directory,
+			   shadow_base_name(&base).text, 0) < 0 &&
+		    errno != EEXIST)
+			log_debug("cannot link a fallback base, ignoring: %s", strerror(errno));
 	}
 	buf_free(&files);
 }
