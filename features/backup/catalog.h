@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A catalog lists the restore points of all VMs that have had one name, and selects the point that a user means.
+ * A catalog lists the restore points of all VMs that have had the same name, and selects the point that a user means.
  * Any thread may call these functions. */
 #ifndef KEDGE_BACKUP_CATALOG_H
 #define KEDGE_BACKUP_CATALOG_H

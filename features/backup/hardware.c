@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Adapts a restored VM's hardware to this cluster: chooses its hardware version, and finds which of the images,
- * devices, nodes and zones that its point names are available. */
+ * Adapts a restored VM's hardware to this cluster: chooses its hardware version, and checks whether the images,
+ * devices, nodes and zones in the backup exist here. */
 #include "features/backup/internal.h"
 
 #include <string.h>

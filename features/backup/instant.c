@@ -18,7 +18,7 @@
 #define REPORT_AGAIN  (600 * USEC_PER_SEC) /* the same once an error is shown, as it interrupts clients */
 #define EXIT_WAIT     USEC_PER_SEC
 
-/* The unfinished disks of the job whose primary is this node. */
+/* The job's unfinished disks that have their primary on this node. */
 struct disks {
 	size_t n, n_with_data;
 	struct command_restore_fetched fetched[VM_DISKS_MAX];

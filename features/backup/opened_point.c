@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#define DEFINITION_BYTES_MAX (256U << 20) /* this large for the definition of a cluster's configuration */
+#define DEFINITION_BYTES_MAX (256U << 20) /* a whole cluster's configuration must fit */
 
 static int show_after(struct task *t, const char *previous, struct operation *ret)
 {

@@ -141,8 +141,8 @@ static bool load_row(const struct backups_config *config, const struct backup_so
 	return false;
 }
 
-/* Returns whether the operation should use lookup files (B24). Reading a point's description does so only for an
- * instant restore. For other restores it reads the index, which reveals an incomplete point early. */
+/* Returns whether the operation should use lookup files (B24). REPOSITORY_SHOW uses them only for an instant restore.
+ * Before other restores it loads the index, which reveals an incomplete point early. */
 static bool wants_lookup(const struct operation *op)
 {
 	const struct task *t = op->task;

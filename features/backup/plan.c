@@ -18,7 +18,7 @@
 #define DAY              (CALENDAR_DAY_MINUTES * MINUTE)
 #define CLOCK_CHANGE     (60 * MINUTE)
 #define CHANGES_APART    MINUTE             /* the least time between backups of a changed configuration */
-#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* shorter: until then, a rebuild or failover would reconnect the VM */
+#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* the same after an isolation, which a rebuild must not undo */
 #define BACKOFF_MAX      (5 * MINUTE)
 #define SAMPLE_RETRY     (60 * MINUTE)
 #define DRILL_GOAL       (15 * MINUTE)

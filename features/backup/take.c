@@ -104,9 +104,8 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	senders_place_point(t, &c->place.delta);
 }
 
-/* Finds the disks that this backup leaves out. The snapshot before a failover test includes every disk. So does the
- * backup of a handover until the cluster has the feature level FEATURE_SITE_NOTES, because this site could still be
- * downgraded to a release that loses its skipped disks (S11). */
+/* Finds the disks that this backup leaves out. The snapshot before a failover test includes every disk. A handover's
+ * backup also does until the cluster has FEATURE_SITE_NOTES: an earlier release would lose the skipped disks (S11). */
 static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -203,8 +202,8 @@ static int mark_cb(struct task *t, void *arg)
 	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, &s);
 }
 
-/* If a view of the mark has broken, puts the reason into t->error. Returns -EINVAL if a disk has an unreadable block,
- * because a retry would fail at the same block, and otherwise -EAGAIN. */
+/* If the engine has given up a view (a disk as of the mark), puts the reason into t->error. Returns -EINVAL if a disk
+ * has an unreadable block, because a retry would fail at the same block, and otherwise -EAGAIN. */
 static int explain_cb(struct task *t, void *arg)
 {
 	const struct mark_result *mark = &((const struct capture *)arg)->mark;

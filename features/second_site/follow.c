@@ -32,7 +32,7 @@ struct follower {
 	size_t n_disks;
 	usec_t sent;             /* the time in the other site's last heartbeat; 0: it sends none, and needs receipts */
 	usec_t heard;            /* the boot time at which that heartbeat arrived */
-	bool is_idle, is_behind; /* that heartbeat says: no delta is due, or the standby lacks deltas */
+	bool is_idle, is_behind; /* from that heartbeat. idle: no delta is due. behind: deltas are missing */
 	bool is_stranger;        /* the other site sends its deltas for a different cluster */
 };
 

@@ -8,7 +8,7 @@
 
 struct site_stall {
 	char text[BACKUP_TEXT_BYTES_MAX]; /* the cause and the remedy; "": no stall */
-	bool is_certain;                  /* false with a text: a disk is full, but no write waits yet */
+	bool is_certain;                  /* writes already wait; false: a disk is only full so far */
 };
 
 /* [loop] Finds out whether the sync pass of the member @v is stalled. On any node but the leader, the result is empty.

@@ -312,8 +312,8 @@ void deletions_free(struct deletions *d)
 	buf_free(&d->packs);
 }
 
-/* Also removes leftover deletion lists and temporary files. They are listed before the commit, so a successful commit
- * proves that they are from earlier runs. */
+/* Deletes the files in @d, and also leftover deletion lists and temporary files. The leftovers are listed before the
+ * state is committed, so a successful commit proves that they are from earlier runs. */
 int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e)
 {
 	struct buf lists = {0}, temporary = {0};
