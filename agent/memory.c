@@ -13,7 +13,7 @@
 #define ARENA_SLACK_BYTES (256 << 10)
 #define MMAP_FROM_BYTES   (1 << 20)
 #define GAP_BLOCK_BYTES   (MMAP_FROM_BYTES / 2)
-#define GAP_BLOCKS        64
+#define GAP_BLOCKS        24 /* a password hash needs 19 MiB, and must not fit: it would stay until the next trim */
 
 _Static_assert(sizeof(struct vm_spec) < MMAP_FROM_BYTES, "a definition is not mapped and unmapped for each use");
 
