@@ -85,7 +85,7 @@ class Mistakes(harness.ClusterCase):
         self.assertIn("--hard", self.one_line(self.c.command(1, "--hard", "vm", "ls", check=False)))
 
     def test_help_for_each_group(self):
-        for group, command in (("vm", "restart"), ("volume", "resync"), ("node", "remove"), ("image", "add")):
+        for group, command in (("vm", "restart"), ("volume", "wait-sync"), ("node", "remove"), ("image", "add")):
             text = self.c.command(1, group, "--help").stdout
             self.assertIn("kedge %s %s " % (group, command), text)
             self.assertEqual(self.c.command(1, "help", group).stdout, text)
