@@ -3,6 +3,7 @@
  * exchanges names with the disk when the VM starts, so that the former disk ends up with that name. */
 #include "features/backup/api/backups.h"
 
+#include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_place.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/kinds.h"
@@ -124,6 +125,10 @@ int backup_add_replacements(struct api *api, const struct msgpack_object *params
 		rc = message_decode_whole(&command_restore_replace_type, rest.p, rest.n, &replace, &used) < 0
 			     ? err_set(e, PROTO_E_INVALID, "malformed restore request")
 			     : add_replacement(api, &replace, placing, c, e);
+	if (placing->places.awaits_node && !c->applying) { /* plan again shortly, as an apply does while nodes start */
+		c->applying = xcalloc(1, sizeof *c->applying);
+		c->applying->places.awaits_node = true;
+	}
 	free(placing);
 	change_add(c, &command_restore_fetch_type, &fetch);
 	change_require_level(c, FEATURE_REPLACED_DISKS);
