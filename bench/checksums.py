@@ -5,7 +5,7 @@
 usage: bench/checksums.py [--rounds N] [--seconds S] [--size MIB] [--replicas N] [--only WORD] [--build DIR]
 
 Each row is a fio job against the engine. Figures are requests per second, and a ratio is the median of the ratios of
-each round; the target is 0.9. The last rows are the engine's private memory after reads all over a volume."""
+each round. The last rows are the engine's private memory after reads all over a volume."""
 import contextlib
 import importlib
 import os

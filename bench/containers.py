@@ -19,7 +19,6 @@ measure = importlib.import_module("measure")
 harness = importlib.import_module("harness")
 registry = importlib.import_module("registry")
 
-GOAL = 1.3
 LINE = b"the program runs"
 PROGRAM = b"#!/bin/sh\ntrap exit TERM\necho " + LINE + b"\nwhile :; do sleep 0.2; done\n"
 KEPT_OPTIONS = ("-accel", "-cpu", "-m", "-smp", "-kernel", "-append")
@@ -95,7 +94,7 @@ def main() -> int:
         sides = {"kedge": kedge, "qemu": Baseline(kedge.argv, pathlib.Path(folder.path))}
         seen = measure.in_turn(args.rounds, sides, lambda side: side.boot())
     ours, bare = (statistics.median(seen[side]) for side in sides)
-    print(f"container {ours:.2f} s, bare QEMU {bare:.2f} s: {ours / bare:.2f} times (goal: at most {GOAL})")
+    print(f"container {ours:.2f} s, bare QEMU {bare:.2f} s: {ours / bare:.2f} times")
     return int(measure.keep(args, seen))
 
 

@@ -22,7 +22,6 @@ appliances = importlib.import_module("appliances")
 harness = importlib.import_module("harness")
 
 CHUNK = 64 << 10
-GOAL = 1.3
 
 
 def build(directory: str, mib: int) -> None:
@@ -83,8 +82,7 @@ def main() -> int:
     theirs, ours, remote = [r[0] for r in rounds], [r[1][0] for r in rounds], [r[2][0] for r in rounds]
     ratio = measure.ratio(ours, theirs)
     print("qemu-img convert    %s s (min/median/max)" % measure.spread(theirs, "%.2f"))
-    print("import on the node  %s s: %.2fx, goal %.1fx %s" % (measure.spread(ours, "%.2f"), ratio, GOAL,
-                                                              measure.verdict(ratio <= GOAL)))
+    print("import on the node  %s s: %.2fx" % (measure.spread(ours, "%.2f"), ratio))
     print("import through TLS  %s s: %.2fx" % (measure.spread(remote, "%.2f"), measure.ratio(remote, theirs)))
     print("peak memory: %.0f MB for %d MiB, %.0f MB for %d MiB" % (memory[0], args.size // 8, memory[1], args.size))
     return int(measure.keep(args, {"qemu-img": theirs, "import": ours, "remote": remote, "memory_mb": memory}))

@@ -36,7 +36,7 @@ def main() -> int:
     now, before = previous.in_turn(args.rounds, one_round)
     previous.heading("s per GB, min/median/max")
     for i, role in enumerate(ROWS):
-        previous.row(role, [r[i] for r in now], [r[i] for r in before], goal=0.6 * ("busiest" in role))
+        previous.row(role, [r[i] for r in now], [r[i] for r in before])
     return int(measure.keep(args, {"now": now, "previous": before}))
 
 

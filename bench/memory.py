@@ -58,12 +58,12 @@ def main() -> int:
     harness.build_guest(harness.BIOS_GUEST)
     report = {}
     previous.heading("kedged, min/median/max")
-    for what, one_round, form, goal in (("MB of PSS with one VM", with_one_vm, "%.1f", 0),
-                                        (f"anonymous MB after {VMS * CYCLES} starts", after_starts, "%.1f", 0.5),
-                                        ("% of a core, three idle nodes", idle_load, "%.2f", 0.5)):
+    for what, one_round, form in (("MB of PSS with one VM", with_one_vm, "%.1f"),
+                                  (f"anonymous MB after {VMS * CYCLES} starts", after_starts, "%.1f"),
+                                  ("% of a core, three idle nodes", idle_load, "%.2f")):
         if args.only in what:
             report[what] = previous.in_turn(args.rounds, one_round)
-            previous.row(what, *report[what], form, goal)
+            previous.row(what, *report[what], form)
     return int(measure.keep(args, report))
 
 

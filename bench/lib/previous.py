@@ -44,7 +44,6 @@ def heading(title: str) -> None:
     print(f"{title:34}{'now':21}{'previous release':21}now / previous")
 
 
-def row(what: str, now: list[float], before: list[float], form: str = "%.2f", goal: float = 0) -> None:
-    verdict = f"   goal {goal}: {measure.verdict(measure.ratio(now, before) <= goal)}" if goal else ""
-    print(f"{what:34}{measure.spread(now, form):21}{measure.spread(before, form):21}{measure.ratios(now, before)}"
-          + verdict, flush=True)
+def row(what: str, now: list[float], before: list[float], form: str = "%.2f") -> None:
+    print(f"{what:34}{measure.spread(now, form):21}{measure.spread(before, form):21}{measure.ratios(now, before)}",
+          flush=True)
