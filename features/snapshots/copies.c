@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Chooses the nodes that hold a repository (B14, steps 1 to 3). The owner builds a set of nodes: first the present
  * holders, then others until there are enough. A node joins the set only if kedge-backup can make all copies in the set
- * equal. The owner verifies the copies before it gives one up, and commits the set as the new list of holders. */
+ * equal. The owner verifies the copies before it discards one, and commits the set as the new list of holders. */
 #include "features/snapshots/builtin.h"
 
 #include "store/backups/former_copies.h"
@@ -61,7 +61,7 @@ static bool gives_up_snapshots(const struct task *t)
 	return t->spec.accept_loss && strcmp(t->job.kind, BACKUP_JOB_ROLLBACK) != 0;
 }
 
-/* Returns true if missing files may be given up: no unusable holder could have them, or the job accepts the loss. */
+/* Returns true if missing files may count as lost: no unusable holder could have them, or the job accepts the loss. */
 static bool accepts_loss(const struct placement *p)
 {
 	return !(p->has_absent || p->has_doubt) || gives_up_snapshots(p->task);
@@ -212,7 +212,7 @@ static int choose_holders(struct placement *p)
 {
 	bool has_copies = try_holders(p);
 
-	/* Give a failed or restarting holder time to recover before its copy is given up. */
+	/* Give a failed or restarting holder time to recover before its copy is left out. */
 	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_silent) && p->may_change && !p->is_last_try))
 		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
 	add_nodes(p, p->view.disk_bytes);
@@ -269,7 +269,7 @@ static bool only_keeps_absent(const struct placement *p, const struct copy_set *
 	return ret;
 }
 
-/* Reads and repairs the copies @kept before the copy of @dropped (may be NULL) is given up (B14). That copy helps with
+/* Reads and repairs the copies @kept before the copy of @dropped (may be NULL) is discarded (B14). That copy helps with
  * repairs if it is in the set. If its disk is too faulty or full for that, intact copies in @kept are enough. */
 static int verify_without(struct placement *p, const struct builtin_node *dropped, const struct copy_set *kept)
 {

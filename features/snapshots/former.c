@@ -3,7 +3,7 @@
  * suggest such a copy as a fallback until it is discarded.
  *
  * The owner discards a former copy after it has read the current copies and found all restore points intact. Normally
- * the returned node has a new copy by then, which has linked most files of the former one. The discard gives up none of
+ * the returned node has a new copy by then, which has linked most files of the former one. The discard loses none of
  * those, so they are not read (B25). If the node has no new copy, every file of the other holders is read. */
 #include "features/snapshots/builtin.h"
 

@@ -2,7 +2,7 @@
  * The owner's side of B25: a node that gets a new copy receives only the files that it does not have yet.
  *
  * The owner names the files that the holders have, and the node links those that are in an older copy (reuse.c). Files
- * that were deleted meanwhile are not named, so they do not return. Discarding a former copy later gives up none of the
+ * that were deleted meanwhile are not named, so they do not return. Discarding a former copy later loses none of the
  * linked files, so only the others must be verified first. */
 #include "features/backup/repository/copies/copies.h"
 
