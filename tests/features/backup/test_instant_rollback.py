@@ -17,6 +17,8 @@ import witnessed
 from replicated import run
 from test_instant import MIB, PATIENCE_S, Guest
 
+ROLL_BACK = ("snapshot", "rollback", "till", "latest", "--target", "nas", "--instant")
+
 
 class Case(test_instant.Case):
     def setUp(self) -> None:
@@ -193,13 +195,13 @@ class Witnessed(witnessed.Witnessed, stand_ins.Cluster):
 class NodeAway(unittest.TestCase):
     slow = True
 
-    def test_two_nodes_and_a_witness_without_the_primary(self) -> None:
-        c = self.enterContext(contextlib.closing(Witnessed("NodeAway", guests=True)))
+    def setUp(self) -> None:
+        c = self.c = self.enterContext(contextlib.closing(Witnessed("NodeAway", guests=True)))
         c.wait_for(c.has_room, PATIENCE_S, "it is ready")
         os.mkdir(c.root + "/nas")
         c.apply(1, stand_ins.text_of({"kind": "backup-target", "name": "nas", "type": "directory",
                                       "path": c.root + "/nas"}, stand_ins.vm("till")), True, "--wait")
-        guest = Guest(c, "till.root", random.Random(1).randbytes(MIB))
+        guest = self.guest = Guest(c, "till.root", random.Random(1).randbytes(MIB))
         self.addCleanup(guest.disconnect)
         guest.call("write", 0, bytes(guest.expected))
         run(c, "backup", "run", "till")
@@ -207,12 +209,27 @@ class NodeAway(unittest.TestCase):
         guest.disconnect()
         run(c, "vm", "kill", "till", "--wait")
         disks.whole_data(c, "till.root")
+
+    def test_a_power_cut_before_the_new_volumes_exist(self) -> None:
+        c = self.c
+        job = c.kedge(1, *ROLL_BACK, "--detach")["id"]
+        for act in c.kill_node, c.start:
+            for i in 1, 2:
+                act(i)
+        c.wait_formed()
+        c.wait_for(lambda: c.kedge(1, "job", "show", job)["job"]["state"] not in ("pending", "running"), PATIENCE_S,
+                   "the job ends")
+        shown = c.kedge(1, "job", "show", job)["job"]
+        self.assertEqual(shown["state"], "succeeded", shown)
+        self.guest.check_all()
+
+    def test_two_nodes_and_a_witness_without_the_primary(self) -> None:
+        c = self.c
         away = int(disks.volume(c, 1, "till.root")["primary"][1:])
         c.kill_node(away)
         c.wait_for(lambda: c.row(3 - away, away)["state"] == "down", PATIENCE_S, "it is down")
-        c.command(3 - away, "snapshot", "rollback", "till", "latest", "--target", "nas", "--instant",
-                  timeout=PATIENCE_S)
-        guest.check_all()
+        c.command(3 - away, *ROLL_BACK, timeout=PATIENCE_S)
+        self.guest.check_all()
         c.start(away)
         self.assertEqual(len(disks.whole_data(c, "till.root")), 2)
         self.assertTrue(disks.same(disks.whole_data(c, "till.root").values()))
