@@ -285,7 +285,7 @@ class Isolation(Case):
         """Shows that the generated requests are refused for their objects, and not for being malformed."""
         for method in self.ok(self.admin, "api.describe")["methods"]:
             for params in self.attacks(method, self.own) if method["projects"] and method["verb"] == "read" else []:
-                if method["name"] in ("resource.impact", "vm.inside"):  # most objects are in use, and no VM runs
+                if method["name"] in ("resource.impact", "vm.inside", "vm.drops"):  # objects are in use, and no VM runs
                     error, _ = self.call(self.intruder, method["name"], params)
                     self.assertIn(error and error["symbol"], (None, "conflict"), params)
                 elif method["name"] != "metrics.history" or params["kind"] in ("vm", "volume"):
