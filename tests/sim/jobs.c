@@ -52,15 +52,22 @@ static struct host *leader(struct world *w)
 	return &w->hosts[1];
 }
 
+/* The first job is assigned to the leader here, because the leader would pass over itself if the history has made it
+ * an avoided node. */
 static void create(struct world *w, unsigned number)
 {
+	struct command_head head = {.level = FEATURE_RESOURCES, .wall = wall(w), .bodies = 1 + (number == 0)};
+	struct command_job_update assignment = {.action = JOB_ASSIGN, .node = leader(w)->id};
 	struct command_job_create c = {.kind = "image-download"};
 	struct buf entry = {0};
 
 	(void)snprintf(c.id, sizeof c.id, "job%u", number);
 	memcpy(c.object, c.id, sizeof c.object);
-	command_begin(&(struct command_head){.level = FEATURE_RESOURCES, .wall = wall(w), .bodies = 1}, &entry);
+	memcpy(assignment.id, c.id, sizeof assignment.id);
+	command_begin(&head, &entry);
 	message_encode(&command_job_create_type, &c, &entry);
+	if (number == 0)
+		message_encode(&command_job_update_type, &assignment, &entry);
 	propose(w, leader(w), &entry);
 	sim_run(w, w->now + USEC_PER_SEC);
 }
