@@ -20,6 +20,8 @@ import web
 OFFICIAL_SCHEMA = "/usr/share/openapi-specification/schemas/v3.0/schema.yaml"
 MARKUP = "</script><img src=x onerror=alert(1)> \"q\" \\ \u2028 é"
 SAMPLES = {"string": "target", "integer": 1, "boolean": True, "array": [], "object": {}}
+# These reads are answered with 409 here, because they need a running guest or the package's host helper.
+UNAVAILABLE = ("vm.inside", "vm.drops", "node.block_devices", "node.last_selftest")
 
 
 def secret(name, **fields):
@@ -97,8 +99,7 @@ class Api(harness.ClusterCase):
             if verb == "GET" and "application/json" in op["responses"].get("200", {}).get("content", {}):
                 query = {"/v1/capacity/simulate": "?fail=n1", "/v1/compliance/results": "?policy=read"}.get(path, "")
                 response = self.admin.request(verb, path.replace("{name}", "n1" if "nodes" in path else "read") + query)
-                needs_guest_or_host = path.endswith(("/inside", "/drops", "/block_devices", "/last_selftest"))
-                expected = (409,) if needs_guest_or_host else (200, 404) if "{" in path else (200,)
+                expected = (409,) if op.get("x-kedge-method") in UNAVAILABLE else (200, 404) if "{" in path else (200,)
                 self.assertIn(response.status, expected, path)
                 self.conforms(response, verb, path)
         kinds = self.admin.ok("GET", "/v1/schema")["kinds"]
@@ -308,7 +309,7 @@ class Api(harness.ClusterCase):
             self.assertTrue(is_read or verb != "GET" or "101" in op["responses"], path)
             for viewer in viewers:
                 status = self.attempt(viewer, verb, path, op)
-                allowed = (200, 400, 404) + (409,) * (op["x-kedge-method"] in ("vm.inside", "vm.drops"))
+                allowed = (200, 400, 404) + (409,) * (op["x-kedge-method"] in UNAVAILABLE)
                 self.assertIn(status, allowed if op["x-kedge-role"] == "viewer" else (403,), (verb, path))
                 denied += status == 403
         self.assertGreater(denied, 150)
