@@ -4,7 +4,6 @@
 import contextlib
 import json
 import socket
-import time
 
 import harness
 import git_server
@@ -13,7 +12,6 @@ import traffic
 from stand_ins import disk, effects, template, text_of, vm
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f otto"
-NODE_WAIT = 4  # REPORT_WAIT in agent/api/apply/apply_place.c
 
 
 def balancer(name, address, **fields):
@@ -128,23 +126,22 @@ class Changes(harness.ClusterCase):
             self.assertEqual((self.push(repo), self.c.vm(1, "back"), self.c.vm(1, "bare")), ([], None, None))
             self.assertEqual((self.push(target, *documents, name=name), state()), ([], before))
 
-    def test_sets_and_sources_wait_for_a_node_before_they_fail(self):
+    def test_sets_and_sources_create_vms_without_a_lost_node(self):
         wide = {"disks": [disk("root", replicas=3)]}
         repo = self.source(vm("git", run=False, disks=[]))
         victim = 2 if self.c.leader() == 3 else 3
         self.apply(vm_set("wide", placement={"nodes": ["n1"]}, **wide))
-        began = time.monotonic()  # a set waits from the loss of the node on
         self.c.kill_node(victim)
         try:
-            self.c.wait_for(lambda: self.c.kedge(1, "volume", "create", "probe", "size=1MiB", "replicas=3", "--dry-run",
-                                                 check=False) is None, 30, "the node gets no more replicas")
+            self.c.wait_for(lambda: self.c.status(1)["nodes"][victim - 1]["state"] == "down", 30, "the node is down")
             self.c.command(1, "vm", "rm", "wide-1")
-            self.c.wait_for(lambda: self.get("vm-set", "wide")["health"]["state"] == "failed", 30, "the set fails")
-            self.assertGreater(time.monotonic() - began, NODE_WAIT)
-            began = time.monotonic()  # a periodic check may find the commit first
+            self.get("vm", "wide-2")
+            self.c.command(1, "wait", "vm", "wide-2")
             repo.commit({"b.yaml": text_of(vm("wide", **wide))})
-            self.assertIn("only 2 nodes are up", self.c.command(1, "source", "sync", "git", check=False).stderr)
-            self.assertGreater(time.monotonic() - began, NODE_WAIT)
+            self.c.command(1, "source", "sync", "git")
+            self.c.command(1, "wait", "vm", "wide")
+            repo.commit({"c.yaml": text_of(vm("huge", disks=[{**disk("root"), "size": "16TiB"}]))})
+            self.assertIn("with enough space", self.c.command(1, "source", "sync", "git", check=False).stderr)
         finally:
             self.c.start(victim)
             self.c.wait_for(self.c.has_room, 60, "the node is back")
@@ -245,10 +242,16 @@ class Changes(harness.ClusterCase):
             self.assertIn("project", self.refusal(make("10.77.0.82")))
 
     def test_a_check_sends_its_host_header(self):
-        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.90/24", "dev", "br0")
+        nic = {"network": "lan", "address": "10.77.0.90", "mac": "52:54:00:77:00:90"}
+        # The server answers with the VM's MAC address, because a backend with another one is not checked.
+        harness.ip("-n", self.c.hub, "link", "add", "named", "link", "br0", "address", nic["mac"], "up",
+                   "type", "macvlan")
+        self.addCleanup(harness.ip, "-n", self.c.hub, "link", "del", "named")
+        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.90/24", "dev", "named")
+        harness.ip("netns", "exec", self.c.hub, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/br0/arp_ignore")
         with traffic.inside(self.c.hub):
             backend = self.enterContext(socket.create_server(("10.77.0.90", 80)))
-        self.c.apply(1, text_of(vm("named", labels={"a": "b"}, networks=[{"network": "lan", "address": "10.77.0.90"}]),
+        self.c.apply(1, text_of(vm("named", labels={"a": "b"}, networks=[nic]),
                                 balancer("named", "10.77.0.91", check={"type": "http", "host": "shop.test"})))
         for kind in ("vm", "load-balancer"):
             self.addCleanup(self.c.command, 1, "delete", kind, "named")
