@@ -139,6 +139,8 @@ static void apply_proposal(const struct vm_proposal *p, struct scheduler_vm *vm,
 	vm->is_new |= !vm->name;
 	vm->name = p->rules.name;
 	vm->run = p->run;
+	if (p->memory_bytes < vm->memory_bytes) /* its rehearsals may have failed for lack of memory */
+		vm->cannot_start = 0;
 	vm->memory_bytes = p->memory_bytes;
 	vm->vcpus = p->vcpus;
 	vm->priority = p->priority;

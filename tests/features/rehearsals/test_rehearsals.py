@@ -72,6 +72,17 @@ class Standbys(harness.ClusterCase):
             self.assertEqual(c.vm(sound, "till")["fails"], 0)
         self.assertEqual(self.rehearse(), (5, []))  # a node is down
 
+    def test_a_plan_with_less_memory_disregards_failed_rehearsals(self):
+        c = self.c
+        c.apply(None, stand_ins.text_of(stand_ins.vm("giant", memory="4TiB", run=False)))
+        c.command(None, "vm", "start", "giant")
+        self.addCleanup(c.command, None, "vm", "rm", "giant", "--yes")
+        self.addCleanup(c.command, None, "vm", "kill", "giant", "--yes")
+        self.rehearse()  # QEMU cannot reserve that much memory
+        plan = c.kedge(None, "vm", "set", "giant", "memory=64MiB", "--dry-run")
+        self.assertEqual(stand_ins.changed_fields(plan), {("vm", "giant", "memory")})
+        self.assertNotIn("no-failover", dict(stand_ins.effects(plan)))
+
     def test_a_node_that_dies_in_a_rehearsal_cleans_up(self):
         c, standby = self.c, self.c.node(self.standbys[0])
 
