@@ -158,7 +158,7 @@ class Browser:
         """Fills in the open dialog, and returns when it has closed."""
         for name, text in fields.items():
             self.fill(name, text)
-        self.click(button, "dialog button")
+        self.click(button, "dialog button:not([aria-label^='Add to'])")  # a list in the form has its own "Add"
         self.wait(lambda: not self.texts("dialog[open]"), "the dialog closes")
 
     def value(self, name):
