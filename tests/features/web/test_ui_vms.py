@@ -142,6 +142,7 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         self.c.apply(1, "{kind: network, name: lan}\n---\n{kind: network, name: wan, bridge: br-wan}")
         self.begin_task("vms", "Import OVA")
         self.proceed(ova=self.local_file("gate.vma", archive[:archive.rindex(b"VMAE")]))
+        b.shows("lan, if the VM has only one", ".wizard")
         self.proceed(network="")
         b.click("Create VM")
         self.is_marked("network", "vmbr1")
