@@ -119,7 +119,9 @@ def main() -> int:
         network.wait_ready(folder, ["nsenter", "--net=/run/netns/" + server,
                                     sys.executable, network.__file__, "--receive"])
         for i, address in enumerate(BACKENDS):
-            c.create("vm%d" % i, extra="labels: {app: bench}\nnetworks: [{network: lan, address: %s}]\n" % address)
+            # The server answers with its own MAC address, which is not verified for a backend with four NICs.
+            nics = "{network: lan, address: %s}, lan, lan, lan" % address
+            c.create("vm%d" % i, extra="labels: {app: bench}\nnetworks: [%s]\n" % nics)
             c.wait_for(lambda i=i: c.runs_on("vm%d" % i), 60, "it has booted")
         c.apply(None, json.dumps({"kind": "load-balancer", "name": "front", "address": SIDES["kedge"],
                                   "ports": [network.PORT], "match-labels": {"app": "bench"}}))
