@@ -63,7 +63,7 @@ HINTS = {
 SITE_KINDS = ("cluster", "node", "certificate")
 # They are called too, but only the package's helper can carry them out.
 NEED_THE_PACKAGE = ("node.block_devices", "node.create_pool", "node.mount_pool", "node.start_selftest",
-                    "node.last_selftest")
+                    "node.last_selftest", "node.check_updates", "node.logs", "node.reboot", "node.shutdown")
 
 
 class Fault(AssertionError):
