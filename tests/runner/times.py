@@ -6,7 +6,7 @@
 import pathlib
 
 PATH = pathlib.Path(__file__).with_name("steps.tsv")
-ASAN_CPU_FACTOR = 2.5  # an assumption; the table has the times without sanitizers
+ASAN_CPU_FACTOR = 2.3  # the ratio in passes.tsv; the table has the times without sanitizers
 
 
 def read():
