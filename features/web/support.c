@@ -15,10 +15,19 @@
 #define LOG_LINES    5000
 
 static const char *const reports[][2] = {
-	{"status", "status"},          {"events", "events"},          {"jobs", "job.list"},
-	{"images", "image.list"},      {"certificates", "cert.list"}, {"failovers", "failover.list"},
-	{"load", "metrics.top"},       {"backups", "backup.list"},    {"encryption", "encryption.status"},
-	{"versions", "site.versions"}, {"pools", "pool.list"},        {"incidents", "incident.list"},
+	{"status", "status"},
+	{"events", "events"},
+	{"jobs", "job.list"},
+	{"images", "image.list"},
+	{"certificates", "cert.list"},
+	{"failovers", "failover.list"},
+	{"load", "metrics.top"},
+	{"backups", "backup.list"},
+	{"encryption", "encryption.status"},
+	{"versions", "site.versions"},
+	{"pools", "pool.list"},
+	{"incidents", "incident.list"},
+	{"rehearsals", "rehearsal.list"},
 };
 static const char *const logs[] = {"kedge", "kernel"};
 
