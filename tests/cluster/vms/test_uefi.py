@@ -101,7 +101,7 @@ class InstantRollback(Case):
     def test_the_variables_and_the_tpm_return_with_the_disks(self):
         self.add_target()
         self.kedge("vm", "create", VM, "--windows", "--cdrom", "probe", "--disk", "16MiB", "--memory", "512MiB",
-                   "--vcpus", "1", "--timeout", "%ds" % BOOT_S)
+                   "--vcpus", "1")  # the probe asks for no key, so the command waits for its whole timeout
         self.wait_boot(0)
         self.assertEqual(tpm.code(bytes.fromhex(self.sh("tpm " + tpm.DEFINE.hex()))), 0)
         self.store("backed-1")
