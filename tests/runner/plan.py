@@ -124,7 +124,7 @@ def static_checks():
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
             python("symbols", "tests/symbols.py", needs=("build",)),
             python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, weight=1, **FILLER),
-            python("lint-go", "tests/lint.py", "--slow", timeout_s=3600, slow=True, **FILLER)]
+            python("lint-go", "tests/lint.py", "--slow", timeout_s=3600, slow=True, isolated=False, **FILLER)]
 
 
 def simulation(name, preset, *args, built_by="build", timeout_s=3600, slow=False):
