@@ -114,9 +114,9 @@ class Guest(harness.ClusterCase):
     def test_3_follows_its_load(self):
         text = self.text.replace("256MiB", "384MiB")
         text = text.replace("max-vcpus: 2,", "automatic: true, period: 2s, min-memory: 384MiB,")
+        self.c.apply(1, "{kind: project, name: default, quota: {memory: 400MiB}}")
         self.c.apply(1, text)
         self.until(lambda: self.mib("MemAvailable") > 200, "it has that size")
-        self.c.apply(1, "{kind: project, name: default, quota: {memory: 400MiB}}")
         self.shell("dd if=/dev/zero of=/ram/a bs=1M count=%d" % (self.mib("MemAvailable") - 25))
         self.until(lambda: "automatic resize" in str(self.c.alerts_with("qos-not-applied")), "the refusal is an alert")
         self.c.apply(1, "{kind: project, name: default, quota: {memory: 1TiB}}")
