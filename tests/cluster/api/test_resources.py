@@ -148,6 +148,8 @@ class Resources(Requests):
         for role in INCLUDES:
             for kind, doc in self.samples("of-" + role):
                 self.check_verbs(role, kind, doc, *roles[kind])
+                for name in (doc["name"], doc["name"] + "-new"):  # some kinds allow only a few objects
+                    self.call(self.admin, "delete", kind=kind, name=name)
 
     def test_every_kind_round_trips_and_has_commands(self):
         for kind, doc in self.samples("again"):
@@ -250,7 +252,7 @@ class Resources(Requests):
         self.assertTrue(fields["secret"]["value"]["x-kedge-secret"])
         methods = {m["name"]: m for m in self.ok("api.describe")["methods"]}
         self.assertEqual([p["name"] for p in methods["vm.restart"]["parameters"]],
-                         ["name", "hard", "shutdown_timeout_sec", "session", "num"])
+                         ["name", "hard", "if_fenced", "shutdown_timeout_sec", "session", "num"])
         viewer = self.client("viewer")
         for name, method in methods.items():
             error, _ = viewer.call(name)
