@@ -39,7 +39,8 @@ COLLECTIONS = {"node": "nodes", "to": "nodes", "fail": "nodes", "vm": "vms", "ta
 # These can take the site out of service, so they come last.
 DISRUPTIVE = re.compile(r"node|site\.|cert|timing|encryption|cluster|web-server|recover")
 # They need a peer that this site lacks, for which 503 with the symbol `unreachable` is the documented response.
-NEEDS_A_PEER = {"vm.agent"}
+NEEDS_A_PEER = {"vm.agent", "fleet-link.read"}
+CA_ROTATION = re.compile(r"rotate.ca")
 TIMEOUT_S = 60
 
 
@@ -132,7 +133,11 @@ class Run:
         except (requests.exceptions.InvalidHeader, UnicodeError):
             return  # HTTP cannot carry it
         except (requests.RequestException, schemathesis.core.failures.Failure) as e:
-            self.note(case, "no response", repr(e))
+            # A CA rotation has no overlap, so it can fall between reading the CA's file and the handshake.
+            if isinstance(e, requests.exceptions.SSLError) and any(map(CA_ROTATION.search, self.succeeded)):
+                self.c.wait_for(self.is_served, 10, "the administrator is served with the new CA")
+            else:
+                self.note(case, "no response", repr(e))
             return
         self.statuses[response.status_code] += 1
         method = case.operation.definition.raw.get("x-kedge-method")
