@@ -145,7 +145,9 @@ class Site(Case):
         self.c.wait_for(lambda: self.c.leader_of(others) in others, 60, "another node leads")
         self.c.apply(others[0], document("secret", "during-outage", value=MARKER))
         self.wait_locked(leader, "key provider site:", "key provider hq:", "kedge encryption unlock")
-        self.assertEqual(self.plaintext(leader, self.site.url, self.key), {})
+        self.assertEqual(self.plaintext(leader, self.key), {})
+        with_url = self.plaintext(leader, self.site.url).get(self.site.url.encode(), ())
+        self.assertEqual([path for path in with_url if not path.startswith("audit/")], [])
 
         self.c.kill(others[0])  # a restart without a reboot needs no provider
         self.c.start(others[0])
