@@ -125,13 +125,37 @@ static void check_verdicts(struct scene *s, unsigned unreliable)
 			sim_violate(s->w, "L73", "node %u is %s", n, n == unreliable ? "trusted" : "distrusted");
 }
 
-static void check_flaps(struct scene *s)
+/* Whether a VM on the bad node has had no failed migration after the migration @since. The simulated stream breaks at
+ * random, and the leader then waits for longer than the verdict lasts. */
+static bool has_forgotten_vm(struct scene *s, uint64_t since)
+{
+	struct store_vm vm;
+
+	for (unsigned i = 0; i < SIM_VMS; i++)
+		if (!find_vm(s->w, i, &vm) ||
+		    (vm.owner == s->bad && (vm.migration.state != MIGRATION_FAILED || vm.migration.id <= since)))
+			return true;
+	return false;
+}
+
+static uint64_t last_migration(struct world *w)
+{
+	struct store_vm vm;
+	uint64_t last = 0;
+
+	for (unsigned i = 0; i < SIM_VMS; i++)
+		if (find_vm(w, i, &vm) && vm.migration.id > last)
+			last = vm.migration.id;
+	return last;
+}
+
+static void check_flaps(struct scene *s, uint64_t last_in_flaps)
 {
 	for (unsigned i = 0; i < SIM_VMS && !s->w->violation; i++)
 		if (s->reboots[i] > (s->has_long_wait ? 0U : 1U))
 			sim_violate(s->w, "L72", "vm%u has rebooted %u times", i, s->reboots[i]);
 	check_verdicts(s, s->bad);
-	if (!s->w->violation && count_vms_on(s->w, s->bad) > 0)
+	if (!s->w->violation && has_forgotten_vm(s, last_in_flaps))
 		sim_violate(s->w, "L74", "a VM stays on the unreliable node %u", s->bad);
 }
 
@@ -174,6 +198,7 @@ void sim_outages_run(struct world *w)
 {
 	struct scene s = {.w = w};
 	unsigned hosts = w->witness ? 2 : SIM_NODES;
+	uint64_t last_in_flaps;
 
 	w->faults = (struct faults){0};
 	for (unsigned i = 0; i < SIM_VMS && w->disks; i++)
@@ -190,8 +215,9 @@ void sim_outages_run(struct world *w)
 	fill(&s, s.bad);
 	for (unsigned i = 1; i < FLAPS; i++)
 		flap(&s);
+	last_in_flaps = last_migration(w);
 	watch(&s, PERIOD - SETTLE);
-	check_flaps(&s);
+	check_flaps(&s, last_in_flaps);
 	watch(&s, SETTLE + FLAP);
 	check_verdicts(&s, 0);
 	if (!w->violation)
