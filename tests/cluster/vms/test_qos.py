@@ -116,7 +116,10 @@ class Guest(harness.ClusterCase):
         text = text.replace("max-vcpus: 2,", "automatic: true, period: 2s, min-memory: 384MiB,")
         self.c.apply(1, "{kind: project, name: default, quota: {memory: 400MiB}}")
         self.c.apply(1, text)
-        self.until(lambda: self.mib("MemAvailable") > 200, "it has that size")
+        boot = self.shell("cat /proc/sys/kernel/random/boot_id")
+        self.c.command(1, "vm", "restart", "db", "--hard")  # until then, the quota counts its largest size
+        self.until(lambda: self.shell("cat /proc/sys/kernel/random/boot_id") != boot, "it has restarted")
+        self.shell("mkdir /ram && mount -t ramfs none /ram")
         self.shell("dd if=/dev/zero of=/ram/a bs=1M count=%d" % (self.mib("MemAvailable") - 25))
         self.until(lambda: "automatic resize" in str(self.c.alerts_with("qos-not-applied")), "the refusal is an alert")
         self.c.apply(1, "{kind: project, name: default, quota: {memory: 1TiB}}")
