@@ -162,6 +162,7 @@ class Operation:
             while (received := self._receive())[0]:
                 _, number, *values = rpc.unpack(io.BytesIO(received[0]).read)
                 kind = list(MESSAGES)[number - 1]
+                values += list(MESSAGES[kind].values())[len(values):]  # an earlier release lacks the last fields
                 message = types.SimpleNamespace(**dict(zip(MESSAGES[kind], values, strict=True)))
                 for fd in received[1]:
                     with open(fd, "rb") as f:

@@ -61,7 +61,7 @@ class Missing(unittest.TestCase):
 class Agents(unittest.TestCase):
     slow = True
     needs_linux = True
-    step_needs = ("etcd", "servers", "release-5ffec67")
+    step_needs = ("etcd", "servers", "release-0dab8e4", "release-5ffec67")
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
     test_rehearsals = benchmark()
