@@ -285,6 +285,7 @@ class WithGuests(test_backups.Backups):
         self.assertEqual(self.summary("shop")["drill"], first)
 
         self.run_kedge("vm", "clone", "shop@latest", "branch")
+        self.run_kedge("backup", "run", "branch")  # a policy would wait one interval for the first point of a copy
         c.apply(1, policy.replace("[shop]", "[branch]") % "count=1")
         c.wait_for(lambda: self.summary("branch")["drill"], 180, "the scheduled drill has passed", poll=0.3)
         c.command(None, "backup-policy", "rm", "drills")
