@@ -10,9 +10,10 @@ FIRST, SECOND, FOREIGN = "10.77.0.57", "10.77.0.58", "192.168.9.9"
 class Addresses(Shop):
     slow = True
 
-    def start_vm(self, extra="networks: [lan]\n"):
+    def start_vm(self, extra="networks: [lan]\n", guest=harness.LINUX_GUEST):
         c = self.c
-        text = c.with_agent(c.vm_yaml("till", cmdline=harness.CMDLINE + " kedge.ip=%s/24" % FIRST, extra=extra))
+        text = c.with_agent(c.vm_yaml("till", cmdline=harness.CMDLINE + " kedge.ip=%s/24" % FIRST, extra=extra,
+                                      memory="256MiB", guest=guest), guest)
         c.wait_for(lambda: c.apply(1, text, check=False).returncode == 0, 60, "it is accepted")
         self.addCleanup(c.delete, "till")
         c.wait_for(lambda: c.command(1, "vm", "exec", "till", "--", "true", check=False).returncode == 0, 120,
@@ -31,7 +32,7 @@ class Addresses(Shop):
         return sum(e["object"] == "till" and ("reachable" in e["text"] or "IP address" in e["text"]) for e in events)
 
     def test_replaced_addresses_expire_in_any_subnet_and_family(self):
-        self.start_vm()
+        self.start_vm(guest=harness.DEMO_GUEST)  # the minimal kernel lacks IPv6
         self.inside("ip addr add %s/24 dev eth0; arping -U -c 1 -I eth0 %s; ip addr add fd00::a/64 dev eth0; sleep 3; "
                     "ping -c 1 -W 1 fd00::1" % (FOREIGN, FOREIGN))
         self.expect(FIRST, FOREIGN, "fd00::a")
