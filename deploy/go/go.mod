@@ -1,4 +1,4 @@
 // The client of Kedge's REST API, which the Terraform provider and the Kubernetes driver share.
 module kedge
 
-go 1.26.0
+go 1.27.0

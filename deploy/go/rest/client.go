@@ -71,8 +71,7 @@ func (e *Error) Error() string { return e.Text }
 
 // StatusOf returns 0 unless err is an Error.
 func StatusOf(err error) int {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Status
 	}
 	return 0

@@ -43,7 +43,7 @@ func configuredAddresses(vm object) []any {
 // addressesOf keeps what was last seen while the guest is silent, so that a failover changes no plan.
 func addressesOf(state, prior object, current *resource) []any {
 	var seen []any
-	for _, address := range strings.Fields(strings.ReplaceAll(as[string](current.Status["answers_at"]), ",", " ")) {
+	for address := range strings.FieldsSeq(strings.ReplaceAll(as[string](current.Status["answers_at"]), ",", " ")) {
 		seen = append(seen, address)
 	}
 	if len(seen) == 0 {

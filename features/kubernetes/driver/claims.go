@@ -133,8 +133,8 @@ func (p *pass) pvFor(c *claim, class *storageClass, size int64) *corev1.Persiste
 		source.FSType = cmp.Or(class.Parameters[parameterFileSystem], defaultFileSystem)
 	}
 	return &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: c.pvName(), Finalizers: []string{finalizer},
-			Annotations: map[string]string{annotationProvisionedBy: driverName}},
+		Name: c.pvName(), Finalizers: []string{finalizer},
+		Annotations: map[string]string{annotationProvisionedBy: driverName},
 		Spec: corev1.PersistentVolumeSpec{Capacity: storageOf(size),
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: source},
 			AccessModes:            c.Spec.AccessModes, VolumeMode: c.Spec.VolumeMode, ClaimRef: c.meta().reference(),

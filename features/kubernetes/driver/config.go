@@ -104,7 +104,7 @@ func (c *config) kedgeClient() (*rest.Client, error) {
 // kubeClient uses the pod's service account, unless kedge-kubernetes-connect has stored a token.
 func (c *config) kubeClient() (*kube, error) {
 	settings := &restclient.Config{BearerTokenFile: c.path("kubernetes-token"),
-		TLSClientConfig: restclient.TLSClientConfig{CAFile: c.path("kubernetes-ca.crt")}}
+		CAFile: c.path("kubernetes-ca.crt")}
 	if _, err := os.Stat(settings.BearerTokenFile); err != nil && os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
 		if settings, err = restclient.InClusterConfig(); err != nil {
 			return nil, err

@@ -44,7 +44,7 @@ func (c *controller) record(m *metadata, severity, reason, message string) {
 	if m == nil {
 		return
 	}
-	event := corev1.Event{ObjectMeta: metav1.ObjectMeta{GenerateName: "kedge-"}, InvolvedObject: *m.reference(),
+	event := corev1.Event{GenerateName: "kedge-", InvolvedObject: *m.reference(),
 		Type: severity, Reason: reason, Message: message, Source: corev1.EventSource{Component: driverName}, Count: 1,
 		FirstTimestamp: metav1.Now(), LastTimestamp: metav1.Now()}
 	if err := c.kube.create(kindEvent, cmp.Or(m.Namespace, metav1.NamespaceDefault), event, nil); err != nil {

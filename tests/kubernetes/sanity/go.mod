@@ -1,7 +1,7 @@
 // csi-sanity has its own module, so that its libraries stay out of the driver's.
 module kedge/sanity
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/container-storage-interface/spec v1.14.0
