@@ -20,7 +20,8 @@ static void list_peers(const char *name, const struct vpn_spec *vpn, struct buf 
 		for (size_t i = 0; i < p->n_subnets; i++) {
 			struct used_subnet used = {0};
 
-			(void)snprintf(used.user, sizeof used.user, "peer %s of vpn %s", p->name, name);
+			(void)snprintf(used.user, sizeof used.user, "peer %s of vpn %.*s", p->name, NAME_BYTES_MAX,
+				       name);
 			if (lan_prefix_parse(p->subnets[i].subnet, &used.subnet))
 				buf_append(ret, &used, sizeof used);
 		}
