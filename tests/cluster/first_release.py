@@ -85,7 +85,7 @@ def _compile(commit, programs, source, built, cflags):
     archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, check=True).stdout
     _run("tar", "-x", "-C", source, input=archive)
     _run("cmake", "-S", source, "-B", source + "/build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None",
-         "-DCMAKE_C_FLAGS_NONE=" + cflags)
+         "-DCMAKE_C_FLAGS_NONE=-w " + cflags)  # early releases fail on the warnings of newer compilers
     _run("cmake", "--build", source + "/build", "--target", *[name.replace(".so", "") for name in programs])
     os.makedirs(built, exist_ok=True)
     for name in programs:
