@@ -33,6 +33,7 @@ func (s *service) requestedAddress() string {
 	if address := s.Annotations[annotationAddress]; address != "" {
 		return address
 	}
+	//lint:ignore SA1019 Existing manifests and charts still set this field.
 	return s.Spec.LoadBalancerIP
 }
 
