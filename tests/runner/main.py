@@ -171,7 +171,8 @@ def budget_of(args, steps):
 def run(args, known, steps, on_outcome=lambda _: None):
     revision = sources_checksum()
     journal = journal_of(args)
-    passed = journal.passed() if args.resume and args.mode != "coverage" else {}  # its counters are reset
+    # --coverage resets its counters, and --due continues from the record.
+    passed = journal.passed() if args.resume and args.mode not in ("coverage", "due") else {}
     if not passed:
         journal.clear()
     earlier = [passed[step.name] for step in steps if step.name in passed]
@@ -214,7 +215,7 @@ def run(args, known, steps, on_outcome=lambda _: None):
 def run_and_record(args, known, selected):
     """Returns the exit code."""
     record = recorder.Recorder([step for step in known if plan.is_regular(step)])
-    if record.obstacle and args.mode == "due":
+    if record.obstacle and args.mode == "due" and args.minutes != 0:
         sys.exit("run.sh: no pass could be recorded, because %s; --all NAME runs a step regardless" % record.obstacle)
     record.update_page()
     outcomes = run(args, known, due.select(selected, CORES) if args.mode == "due" else selected, record.add)

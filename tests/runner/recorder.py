@@ -3,7 +3,8 @@
 
 An outcome is a pass if a case passed and none failed. It belongs to the commit on which the run began, provided that
 the working tree still equals that commit, apart from the files that a run writes itself. After any other change the
-run records nothing more, even if the change is undone, because a build may contain it.
+run records nothing more, even if the change is undone, because a build may contain it. Under the same conditions, a
+failure removes the step's pass of this version, so that the step is due again.
 """
 import collections
 import os
@@ -50,8 +51,22 @@ class Recorder:
 
     def add(self, outcome: Outcome) -> None:
         self.obstacle = self.obstacle or self.changed_file()
-        if outcome.name not in self.names or outcome.failed or not outcome.passed:
+        if outcome.name not in self.names:
             return
+        if outcome.failed:
+            self.remove_pass(outcome)
+        elif outcome.passed:
+            self.add_pass(outcome)
+
+    def remove_pass(self, failure: Outcome) -> None:
+        record = passes.read()
+        has_run = failure.wall_s > 0  # otherwise its setup has failed
+        is_current = failure.name in record and record[failure.name].version == self.version
+        if has_run and is_current and not (self.obstacle or self.untracked_file()):
+            del record[failure.name]
+            self.write(record)
+
+    def add_pass(self, outcome: Outcome) -> None:
         obstacle = self.obstacle or self.untracked_file()
         if obstacle:
             self.unrecorded[obstacle] += 1
@@ -62,6 +77,9 @@ class Recorder:
                   if name in self.names or row.version == self.version}  # drops the steps of earlier releases
         record[outcome.name] = passes.Pass(self.version, self.commit[:12], len(outcome.skipped), outcome.wall_s,
                                            outcome.cpu_s)
+        self.write(record)
+
+    def write(self, record: dict[str, passes.Pass]) -> None:
         with report.despite_failure(passes.PATH):
             passes.write(record)
         self.update_page()

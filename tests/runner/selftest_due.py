@@ -103,6 +103,23 @@ class Record(Repository):
         self.assertEqual(self.run_sh([*steps, step("b2")], "--due", "--minutes", "0"), [])
         self.assertEqual(self.result(), "0.10.0, only 2 of 3 steps")
 
+    def test_a_failure_makes_a_step_due_again_unless_it_did_not_run_or_the_tree_is_changed(self):
+        steps = [step("setup", "true", kind="setup"), step("a"), step("b", needs=("setup",))]
+        broken = [step("setup", "false", kind="setup"), step("a", "false"), steps[2]]
+        self.run_sh(steps, "--due")
+        (self.dir / "source").write_text("changed")
+        self.run_sh(broken, "--all", code=1)
+        self.assertEqual(list(self.record()), ["a", "b"])
+        self.commit()
+        self.run_sh(broken, "--all", code=1)
+        self.assertEqual((list(self.record()), self.result()), (["b"], "0.9.0, only 1 of 2 steps"))
+        self.assertEqual(self.run_sh(steps, "--due", "--resume"), ["a"])
+
+    def test_a_new_row_gets_its_result_before_it_is_committed(self):
+        self.run_sh([step("a")], "--due")
+        (self.dir / tested.PATH).write_text(PAGE + "| New | Much | Little | `a` | |\n")
+        self.assertEqual((self.run_sh([step("a")], "--due", "--minutes", "0"), self.result()), ([], "0.9.0"))
+
     def test_nothing_is_recorded_from_a_changed_tree_or_a_narrowed_step(self):
         for path in ("source", "untracked", tested.PATH):
             (self.dir / path).write_text("changed")
