@@ -30,15 +30,16 @@ def command(argv, directories, variables):
              harness.BUILD, *directories]
     environment = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/tmp", "KEDGE_BUILD": harness.BUILD,
                    "KEDGE_TEST_OUTSIDE": " ".join(identities()), **variables}
-    parents = sorted({str(parent) for path in shown for parent in pathlib.Path(path).parents} - {"/"})
+    parents = sorted({str(parent) for path in shown for parent in pathlib.Path(path).parents} - {"/", "/tmp"})
     options = [["--unshare-net", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--die-with-parent"],
                ["--new-session", "--cap-drop", "ALL"], *(["--cap-add", "CAP_" + name] for name in CAPABILITIES),
+               # These mounts come first, because they would hide a checkout in /tmp.
+               *(["--size", str(MEMORY_BYTES), "--perms", "1777", "--tmpfs", path] for path in ("/tmp", "/run")),
                *(["--perms", "755", "--dir", parent] for parent in parents),
                *(["--ro-bind-try", path, path] for path in shown),
                *(["--symlink", "usr/" + name, "/" + name] for name in ("bin", "sbin", "lib", "lib64")),
                ["--symlink", "/tmp/nsswitch.conf", "/etc/nsswitch.conf"],
                ["--proc", "/proc", "--remount-ro", "/proc", "--dev", "/dev", "--dir", "/sys"],
-               *(["--size", str(MEMORY_BYTES), "--perms", "1777", "--tmpfs", path] for path in ("/tmp", "/run")),
                ["--remount-ro", "/", "--chdir", "/tmp", "--clearenv"],
                *(["--setenv", *pair] for pair in environment.items())]
     return ["bwrap", *(word for option in options for word in option), "--",
