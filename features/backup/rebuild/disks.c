@@ -33,6 +33,7 @@ struct search {
 	struct rebuild *r;
 	struct saved_disk *saved;
 	size_t n_saved;
+	struct err unread; /* why an earlier point could not be listed or opened */
 };
 
 static const struct msgpack_object *disks_of(const struct msgpack_object *definition)
@@ -240,7 +241,7 @@ static bool is_absent(const struct rebuild_item *item, size_t i)
 	return item->disks[i] == DISK_BLANK && !is_skipped(unpack_at(disks_of(item->definition.root), i));
 }
 
-/* Returns whether s->saved has disk @i of the VM @item. A disk without an ID counts, because no search can find it. */
+/* Returns whether s->saved has disk @i of the VM @item, or the disk has no ID to search for. */
 static bool is_listed(const struct search *s, const struct rebuild_item *item, size_t i)
 {
 	char id[VOLUME_NAME_ID];
@@ -266,26 +267,33 @@ static usec_t find_search_start(const struct search *s)
 	return since;
 }
 
-/* Adds the disks in the earlier points of the VM @item to s->saved, back to the last point before the time @since. */
+/* Adds the disks in the earlier points of the VM @item to s->saved, back to the last point before the time @since.
+ * A point that cannot be read ends the search with s->unread, because it may have the newest data of a disk. */
 static int list_earlier_disks(struct search *s, const struct rebuild_item *item, usec_t since)
 {
 	struct chosen_point earlier = item->point;
 	struct task *t = s->r->task;
 	int rc = 0;
 
-	for (size_t i = 0; (rc == 0 || rc == -EINVAL) && i < EARLIER_POINTS_MAX && earlier.time >= since; i++) {
+	for (size_t i = 0; rc == 0 && i < EARLIER_POINTS_MAX && earlier.time >= since; i++) {
 		struct opened_point point;
 
 		t->query = (struct backup_query){.is_rebuild = true};
 		memcpy(t->query.vm, earlier.source.vm, sizeof t->query.vm);
-		if (points_step_back(t, &earlier) < 0)
-			return task_sleep(t, 0);
+		rc = points_step_back(t, &earlier);
+		if (rc == PROTO_E_NOT_FOUND)
+			return 0;
+		if (rc < 0)
+			break;
 		rc = open_point(t, &earlier, &point);
 		if (rc == 0)
 			list_disks(s, item, &earlier, &point);
 		point_close(&point);
 	}
-	return rc == -EINVAL ? 0 : rc;
+	if (rc < 0)
+		(void)err_set(&s->unread, -EIO, "may be in an unreadable point of VM '%s': %s", item->key.name,
+			      t->error.text);
+	return task_sleep(t, 0);
 }
 
 /* ---- the second pass: volumes, and disks that their VM's restore point lacks ---- */
@@ -330,6 +338,18 @@ static void survey_volume(const struct search *s, struct rebuild_item *item, con
 		survey_decide(item, REBUILD_RESTORE, "is blank, because of `backup: false`");
 }
 
+/* Marks the volume @item, for which no point has been found, as lost. If the search was incomplete, the volume is
+ * blocked instead, so that another attempt can find its data. */
+static void mark_not_found(const struct search *s, struct rebuild_item *item)
+{
+	if (s->unread.code)
+		survey_decide(item, s->r->request.accept_loss ? REBUILD_LOST : REBUILD_BLOCKED, s->unread.text);
+	else
+		survey_decide(item, REBUILD_LOST,
+			      "is in no recent point of these VMs, and returns blank; kedge restore has older ones, "
+			      "and those of deleted VMs");
+}
+
 /* Creates the volume item @ret for a @disk that is missing from the restore point of @vm, and looks for its data. The
  * disk may have been backed up as a separate volume, or as a disk of another VM. */
 static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t disk, struct rebuild_item *ret)
@@ -352,11 +372,10 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 	text_fit(t->query.at, sizeof t->query.at, s->r->request.name);
 	rc = name_is_valid(ret->key.name) && name_is_valid(id) ? points_select(t, &source, &ret->point)
 							       : PROTO_E_NOT_FOUND;
-	if (rc < 0)
-		survey_decide(ret, rc == PROTO_E_NOT_FOUND ? REBUILD_LOST : REBUILD_BLOCKED,
-			      rc == PROTO_E_NOT_FOUND ? "is in no recent point of these VMs, and returns blank; kedge "
-							"restore has older ones, and those of deleted VMs"
-						      : t->error.text);
+	if (rc == PROTO_E_NOT_FOUND)
+		mark_not_found(s, ret);
+	else if (rc < 0)
+		survey_decide(ret, REBUILD_BLOCKED, t->error.text);
 	survey_volume(s, ret, id);
 	/* REBUILD_KEEP means that the disk has moved to another VM since the configuration was saved. */
 	if (ret->action == REBUILD_KEEP)

@@ -294,10 +294,12 @@ class Rebuild(TwoSites):
         run(b, "backup-policy", "rm", "all")
         apply(a, {**self.policy, "include": ["configuration"]},
               vm("app", disks=[disk("root"), disk("moved")]), vm("db", disks=[disk("root"), disk("returned")]))
+        packs = {}
         for text in ("old", "new"):
             for name in volumes(a):
                 stamp(a, name, f"{text} {name}")
             back_up(a, "app", "db")
+            packs[text] = set(pathlib.Path(self.target["path"]).glob("**/app*/data/*/*"))
         for name in ("app", "db"):
             stop(a, name)
             apply(a, vm(name, run=False))
@@ -305,8 +307,22 @@ class Rebuild(TwoSites):
         apply(a, vm("db", run=False, disks=[disk("root"), {"name": "moved", "volume": "app.moved"},
                                             {"name": "returned", "volume": "db.returned"}]))
         back_up(a)
+
+        # While the point with the moved disk is unreadable, that disk must return neither blank nor with older data.
+        contents = {pack: pack.read_bytes() for pack in packs["new"] - packs["old"]}
+        for pack, content in contents.items():
+            pack.write_bytes(bytes(len(content)))
+        for flags, action in (((), "blocked"), (("--accept-data-loss",), "lost")):
+            plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run", *flags)["plan"]["objects"]
+            self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"},
+                             {"nas": "keep", "app.moved": action})
+        self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
+        self.assertNotIn("db", vms(b))
+        for pack, content in contents.items():
+            pack.write_bytes(content)
+
         plan = b.kedge(1, "site", "rebuild", "nas", "--yes", timeout=300)["plan"]["objects"]
-        self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"}, {"nas": "keep"})
+        self.assertLessEqual({o["action"] for o in plan}, {"restore", "keep"})
         self.assertEqual({name: stamp_of(b, name) for name in volumes(b)}, {name: "new " + name for name in volumes(a)})
 
 
