@@ -63,7 +63,7 @@ def through_qemu(directory: Any, tools: Any, e: Any, name: str, driver: str) -> 
         driver, name, e.sock(1))
     process = directory.start([tools.nbd, "--persistent", "--shared=4", "--cache=none", "--socket=" + sock,
                                "--object", SECRET, "--image-opts", image])
-    directory.listens(process, lambda: os.path.exists(sock))
+    directory.listens(process, lambda: servers.accepts(sock))
     return servers.nbd("nbd+unix:///?socket=" + sock)
 
 

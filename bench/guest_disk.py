@@ -7,7 +7,6 @@ of any NBD server. Both replicas share this machine's disk and cores. Each run c
 again, so it includes the write-back. Figures are min/median/max of the rounds' shares of the file's speed."""
 import contextlib
 import importlib
-import os
 import pathlib
 import statistics
 import sys
@@ -18,6 +17,7 @@ measure = importlib.import_module("measure")
 previous = importlib.import_module("previous")
 block_layer = importlib.import_module("block_layer")
 disks = importlib.import_module("disks")
+servers = importlib.import_module("servers")
 
 SIZE_MIB, PAGE, FILE = measure.scaled(1024, 8), 4096, "file"
 Work = block_layer.Work
@@ -53,7 +53,7 @@ def open_sides(stack: contextlib.ExitStack, with_previous: bool) -> dict[str, st
     sides = {FILE: folder.path + "/disk.raw", "null": f"nbd+unix:///?socket={folder.path}/null.sock"}
     measure.fill(sides[FILE], SIZE_MIB)
     null = folder.start(["nbdkit", "-f", "-U", folder.path + "/null.sock", "null", f"{SIZE_MIB}M"])
-    folder.listens(null, lambda: os.path.exists(folder.path + "/null.sock"))
+    folder.listens(null, lambda: servers.accepts(folder.path + "/null.sock"))
     sides |= volumes(stack, measure.engines.BUILD, "")
     if with_previous:
         sides |= volumes(stack, previous.builds()["previous"], ", previous")

@@ -111,7 +111,7 @@ class LocalFile(Side):
                        f"driver=file,node-name=disk,filename={path},cache.direct=on,aio=native",
                        dash + "chardev", f"socket,id=c,path={path}.qmp,server=on,wait=off",
                        *(["--monitor", "chardev=c"] if dash == "--" else ["-mon", "chardev=c,mode=control"])],
-                   lambda: os.path.exists(path + ".qmp"))
+                   lambda: servers.accepts(path + ".qmp"))
         qmp = self.stack.enter_context(contextlib.closing(servers.Qmp(path + ".qmp")))
         qmp.call("nbd-server-start", addr={"type": "unix", "data": {"path": path + ".sock"}})
         qmp.call("block-export-add", type="nbd", id="e", writable=True, **{"node-name": "disk"})

@@ -19,6 +19,12 @@ def nbd(uri):
     return ["--ioengine=nbd", "--uri=" + uri]
 
 
+def accepts(path: str) -> bool:
+    """Whether a server listens on the socket @path. The socket's file exists earlier."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        return probe.connect_ex(path) == 0
+
+
 class File:
     """The disk itself: the physical limit."""
 
@@ -78,7 +84,7 @@ class Nbdkit(OnSocket):
         path = folder.path + "/nbdkit.data"
         fill(path, size)
         self.p = folder.start(["nbdkit", "-f", "-U", self.sock, "file", path])
-        folder.listens(self.p, lambda: os.path.exists(self.sock))
+        folder.listens(self.p, lambda: accepts(self.sock))
 
 
 class QemuNbd(OnSocket):
@@ -94,7 +100,7 @@ class QemuNbd(OnSocket):
             os.unlink(self.sock)
         self.p = folder.start([tools.nbd, "--persistent", "--shared=4", "--format=raw", "--cache=none", "--aio=" + aio,
                                "--socket=" + self.sock, path])
-        folder.listens(self.p, lambda: os.path.exists(self.sock))
+        folder.listens(self.p, lambda: accepts(self.sock))
 
 
 class Tools:
@@ -231,7 +237,7 @@ class Mirror:
             self.target.port = int(between("127.0.0.1:%d" % self.target.port).split(":")[1])
         words, dash = tools.mirror_words()
         self.p = folder.start(words + self.options(name, aio, dash))
-        folder.listens(self.p, lambda: os.path.exists(name + ".qmp"))
+        folder.listens(self.p, lambda: accepts(name + ".qmp"))
         self.qmp = Qmp(name + ".qmp")
         self.begin()
 
