@@ -291,8 +291,9 @@ static int list_earlier_disks(struct search *s, const struct rebuild_item *item,
 		point_close(&point);
 	}
 	if (rc < 0)
-		(void)err_set(&s->unread, -EIO, "may be in an unreadable point of VM '%s': %s", item->key.name,
-			      t->error.text);
+		(void)err_set(&s->unread, -EIO,
+			      "may be in an unreadable point of VM '%s'; --accept-data-loss makes it blank: %s",
+			      item->key.name, t->error.text);
 	return task_sleep(t, 0);
 }
 

@@ -309,17 +309,20 @@ class Rebuild(TwoSites):
         back_up(a)
 
         # While the point with the moved disk is unreadable, that disk must return neither blank nor with older data.
-        contents = {pack: pack.read_bytes() for pack in packs["new"] - packs["old"]}
-        for pack, content in contents.items():
-            pack.write_bytes(bytes(len(content)))
-        for flags, action in (((), "blocked"), (("--accept-data-loss",), "lost")):
-            plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run", *flags)["plan"]["objects"]
-            self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"},
-                             {"nas": "keep", "app.moved": action})
+        modes = {pack: pack.stat().st_mode for pack in packs["new"] - packs["old"]}
+        for pack in modes:
+            pack.chmod(0)
+        plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"]
+        self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"},
+                         {"nas": "keep", "app.moved": "blocked"})
         self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
         self.assertNotIn("db", vms(b))
-        for pack, content in contents.items():
-            pack.write_bytes(content)
+        run(b, "site", "rebuild", "nas", "--yes", "--accept-data-loss")
+        self.assertEqual([stamp_of(b, name) for name in ("db.root", "app.moved")], ["new db.root", ""])
+        b.delete("db")
+        erase(b, "db.root", "app.moved")
+        for pack, mode in modes.items():
+            pack.chmod(mode)
 
         plan = b.kedge(1, "site", "rebuild", "nas", "--yes", timeout=300)["plan"]["objects"]
         self.assertLessEqual({o["action"] for o in plan}, {"restore", "keep"})
