@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import uuid
 from typing import Any, Callable
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -150,7 +151,7 @@ def listing(points: int) -> list[float]:
     """`kedge backup ls` of another cluster's repository, first with an empty cache."""
     with supervisor.harness.NoGuests(1, name="listing") as c:
         r, seen = repository(c.root), list[float]()
-        r.location["path"] = "other/web.00000000-0000-4000-8000-000000000000"
+        r.location["path"] = f"{uuid.uuid4()}/web.{uuid.uuid4()}"  # CLUSTER/VM.UUID
         r.directory = "%(url)s/%(path)s" % r.location
         first = run(r, "backup", supervisor.Nbd("null", "1M")).point
         key, snapshot = (json.loads(r.restic("--no-lock", "cat", *w)) for w in (["masterkey"], ["snapshot", first]))
