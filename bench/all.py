@@ -42,6 +42,8 @@ def output_of(command: str, build: pathlib.Path) -> str | None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("words", nargs="*", metavar="WORD",
+                        help="run only the commands that contain WORD; the others keep their output")
     parser.add_argument("--build", type=pathlib.Path, metavar="DIR",
                         default=os.environ.get("KEDGE_BUILD", ROOT / "build/package"),
                         help="the programs to measure (default: those of the package, in build/package)")
@@ -54,12 +56,16 @@ def main() -> None:
     kept = build / f"{args.page.stem}.json"
     outputs = json.loads(kept.read_text(encoding="utf-8")) if args.resume and kept.exists() else {}
     page = MACHINE.sub(lambda _: describe(build), args.page.read_text(encoding="utf-8"))
-    for command in BLOCK.findall(page):
+    commands = [command for command in BLOCK.findall(page) if any(word in command for word in args.words or [""])]
+    if not commands:
+        sys.exit(f"no command of {args.page} contains such a word")
+    for command in commands:
         outputs[command] = outputs.get(command) or output_of(command, build)
         kept.write_text(json.dumps(outputs), encoding="utf-8")
-    if failed := [command for command in BLOCK.findall(page) if not outputs[command]]:
+    if failed := [command for command in commands if not outputs[command]]:
         sys.exit(f"failed: {'; '.join(failed)}: correct the cause, and add --resume")
-    args.page.write_text(BLOCK.sub(lambda m: f"```console\n$ {m[1]}\n{outputs[m[1]]}\n```", page), encoding="utf-8")
+    page = BLOCK.sub(lambda m: f"```console\n$ {m[1]}\n{outputs[m[1]]}\n```" if m[1] in commands else m[0], page)
+    args.page.write_text(page, encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -86,11 +86,13 @@ class Agents(unittest.TestCase):
 
     def test_all(self):
         page = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "smoke.md")
-        page.write_text("Measured with stale\n\n```console\n$ bench_placement\nstale\n```\nkept\n", encoding="utf-8")
-        run(sys.executable, harness.ROOT + "/bench/all.py", "--page", str(page))
-        text = page.read_text(encoding="utf-8")
-        self.assertRegex(text, r"(?s)^Measured with Kedge \d.*placement\n.* ms.*```\nkept\n$")
-        self.assertNotIn("stale", text)
+        for words, kept in (([], "kept\n"), (["placement"], "```console\n$ bench_other\nkept\n```\n")):
+            page.write_text("Measured with stale\n\n```console\n$ bench_placement\nstale\n```\n" + kept, "utf-8")
+            run(sys.executable, harness.ROOT + "/bench/all.py", "--page", str(page), *words)
+            text = page.read_text(encoding="utf-8")
+            self.assertRegex(text.removesuffix(kept), r"(?s)^Measured with Kedge \d.*placement\n.* ms.*```\n$")
+            self.assertTrue(text.endswith(kept), text)
+            self.assertNotIn("stale", text)
 
     def test_none_is_left_out(self):
         scripts = {"test_" + os.path.basename(path)[:-3] for path in glob.glob(harness.ROOT + "/bench/*.py")}
