@@ -3,9 +3,9 @@
  *
  * The configuration and the points were saved at different times. In between, disks may have been added, detached, or
  * moved to other VMs, so they are matched by ID. A first pass opens each VM's point, maps the VM's disks to positions
- * in it, and lists the disks that it has. If a VM's disk is still missing from that list, it may have come from a VM
- * that was backed up again afterwards, so the disks of earlier points are listed too. A second pass looks in the list
- * for each volume, and for each disk that is missing from its own VM's point. */
+ * in it, and lists the disks that it has. If a disk is missing from its own VM's point, its newest data may be in a
+ * VM that was backed up again afterwards, so the disks of earlier points are listed too. A second pass looks in the
+ * list for each volume and each such disk. A disk is blocked if an unreadable point is newer than the one found. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include <errno.h>
@@ -33,7 +33,9 @@ struct search {
 	struct rebuild *r;
 	struct saved_disk *saved;
 	size_t n_saved;
-	struct err unread; /* why an earlier point could not be listed or opened */
+	/* Why a point could not be listed or opened, and a time that no such point is newer than, or 0. */
+	struct err unread;
+	usec_t unread_until;
 };
 
 static const struct msgpack_object *disks_of(const struct msgpack_object *definition)
@@ -211,6 +213,16 @@ static int open_point(struct task *t, const struct chosen_point *chosen, struct 
 	return point_open(t, ret);
 }
 
+/* Records that the task has failed to list or open a point of the VM @item that is no newer than @time. */
+static void note_unread(struct search *s, const struct rebuild_item *item, usec_t time)
+{
+	if (time < s->unread_until)
+		return;
+	s->unread_until = time;
+	(void)err_set(&s->unread, -EIO, "its newest data may be in an unreadable point of VM '%s': %s", item->key.name,
+		      s->r->task->error.text);
+}
+
 /* Opens the restore point of the VM @item, chooses its definition, and lists its disks. The disks are listed even if
  * this VM is not restored, because one of them may belong to another VM now. */
 static int survey_vm(struct search *s, struct rebuild_item *item)
@@ -218,16 +230,20 @@ static int survey_vm(struct search *s, struct rebuild_item *item)
 	struct task *t = s->r->task;
 	bool is_restored = item->action == REBUILD_RESTORE;
 	struct opened_point point;
-	int rc;
+	int rc = is_restored ? 0 : survey_select_point(s->r, item, s->r->request.source.key.target);
 
-	if (!is_restored && survey_select_point(s->r, item, s->r->request.source.key.target) < 0)
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
+		note_unread(s, item, UINT64_MAX);
+	if (rc < 0)
 		return task_sleep(t, 0);
 	rc = open_point(t, &item->point, &point);
 	if (rc == 0 && is_restored)
 		choose_definition(s, item, &point);
 	if (rc == 0)
 		list_disks(s, item, &item->point, &point);
-	else if (is_restored)
+	else
+		note_unread(s, item, item->point.time);
+	if (rc < 0 && is_restored)
 		survey_decide(item, REBUILD_BLOCKED, t->error.text);
 	point_close(&point);
 	return rc == -EINVAL ? 0 : rc;
@@ -241,29 +257,33 @@ static bool is_absent(const struct rebuild_item *item, size_t i)
 	return item->disks[i] == DISK_BLANK && !is_skipped(unpack_at(disks_of(item->definition.root), i));
 }
 
-/* Returns whether s->saved has disk @i of the VM @item, or the disk has no ID to search for. */
-static bool is_listed(const struct search *s, const struct rebuild_item *item, size_t i)
+/* Returns the time from which earlier points are searched for the absent disk @i of the VM @item: that of the VM's
+ * point, or of a newer point that has the disk. Returns UINT64_MAX if the disk has no ID to search for. */
+static usec_t find_disk_start(const struct search *s, const struct rebuild_item *item, size_t i)
 {
+	usec_t since = item->point.time;
 	char id[VOLUME_NAME_ID];
 
 	if (!unpack_str(identity_of(item->definition.root, i, true), id, sizeof id))
-		return true;
+		return UINT64_MAX;
 	for (size_t k = 0; k < s->n_saved; k++)
-		if (strcmp(s->saved[k].id, id) == 0)
-			return true;
-	return false;
+		if (strcmp(s->saved[k].id, id) == 0 && s->saved[k].point.time > since)
+			since = s->saved[k].point.time;
+	return since;
 }
 
-/* Returns the time of the oldest restore point of a VM with a disk that s->saved lacks, or UINT64_MAX if there is no
- * such VM. These disks were attached after that time. */
+/* Returns the earliest find_disk_start() of all absent disks, or UINT64_MAX if there is none. */
 static usec_t find_search_start(const struct search *s)
 {
 	usec_t since = UINT64_MAX;
 
 	for (const struct rebuild_item *item = s->r->items; item < s->r->items + s->r->n_items; item++)
-		for (size_t i = 0; item->disks[i] && item->point.time < since; i++)
-			if (is_absent(item, i) && !is_listed(s, item, i))
-				since = item->point.time;
+		for (size_t i = 0; item->disks[i]; i++) {
+			usec_t start = is_absent(item, i) ? find_disk_start(s, item, i) : UINT64_MAX;
+
+			if (start < since)
+				since = start;
+		}
 	return since;
 }
 
@@ -291,9 +311,7 @@ static int list_earlier_disks(struct search *s, const struct rebuild_item *item,
 		point_close(&point);
 	}
 	if (rc < 0)
-		(void)err_set(&s->unread, -EIO,
-			      "may be in an unreadable point of VM '%s'; --accept-data-loss makes it blank: %s",
-			      item->key.name, t->error.text);
+		note_unread(s, item, earlier.time);
 	return task_sleep(t, 0);
 }
 
@@ -378,6 +396,8 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 	else if (rc < 0)
 		survey_decide(ret, REBUILD_BLOCKED, t->error.text);
 	survey_volume(s, ret, id);
+	if (ret->action == REBUILD_RESTORE && ret->point.time < s->unread_until && !s->r->request.accept_loss)
+		survey_decide(ret, REBUILD_BLOCKED, s->unread.text);
 	/* REBUILD_KEEP means that the disk has moved to another VM since the configuration was saved. */
 	if (ret->action == REBUILD_KEEP)
 		survey_decide(vm, REBUILD_BLOCKED, "a later point gives its disk to another VM; use kedge restore");

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """What a recovery plan carries besides data, and how standbys and rebuilds follow disks and names."""
+import contextlib
 import pathlib
 
 import harness
@@ -249,6 +250,17 @@ class Identity(TwoSites):
         self.assertEqual([stamp_of(a, name) for name in ("nvr.video", aside)], ["away", "home"])
 
 
+@contextlib.contextmanager
+def unreadable(files):
+    modes = {file: file.stat().st_mode for file in files}
+    assert modes, "no file matches"
+    for file in modes:
+        file.chmod(0)
+    yield
+    for file, mode in modes.items():
+        file.chmod(mode)
+
+
 class Rebuild(TwoSites):
     slow = True
 
@@ -309,24 +321,63 @@ class Rebuild(TwoSites):
         back_up(a)
 
         # While the point with the moved disk is unreadable, that disk must return neither blank nor with older data.
-        modes = {pack: pack.stat().st_mode for pack in packs["new"] - packs["old"]}
-        for pack in modes:
-            pack.chmod(0)
-        plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"]
-        self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"},
-                         {"nas": "keep", "app.moved": "blocked"})
-        self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
-        self.assertNotIn("db", vms(b))
-        run(b, "site", "rebuild", "nas", "--yes", "--accept-data-loss")
-        self.assertEqual([stamp_of(b, name) for name in ("db.root", "app.moved")], ["new db.root", ""])
+        with unreadable(packs["new"] - packs["old"]):
+            plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"]
+            self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"},
+                             {"nas": "keep", "app.moved": "blocked"})
+            self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
+            self.assertNotIn("db", vms(b))
+            run(b, "site", "rebuild", "nas", "--yes", "--accept-data-loss")
+            self.assertEqual([stamp_of(b, name) for name in ("db.root", "app.moved")], ["new db.root", ""])
         b.delete("db")
         erase(b, "db.root", "app.moved")
-        for pack, mode in modes.items():
-            pack.chmod(mode)
 
         plan = b.kedge(1, "site", "rebuild", "nas", "--yes", timeout=300)["plan"]["objects"]
         self.assertLessEqual({o["action"] for o in plan}, {"restore", "keep"})
         self.assertEqual({name: stamp_of(b, name) for name in volumes(b)}, {name: "new " + name for name in volumes(a)})
+
+    def test_a_disk_that_has_moved_twice_never_returns_older_data_unasked(self):
+        """The newest point of `app` has the disk, but an earlier point of `mid` has newer data."""
+        a, b = self.a, self.b
+        run(b, "backup-policy", "rm", "all")
+        attached = [disk("root"), {"name": "moved", "volume": "app.moved"}]
+        apply(a, {**self.policy, "include": ["configuration"]}, vm("app", disks=[disk("root"), disk("moved")]),
+              vm("mid"), vm("db"))
+        stamp(a, "app.moved", "old")
+        back_up(a, "db", "mid", "app")
+        for name in ("app", "mid", "db"):
+            stop(a, name)
+            apply(a, vm(name, run=False))
+        repository = next(pathlib.Path(self.target["path"]).glob("**/mid*/data")).parent
+        older = set(repository.glob("data/*/*"))
+        apply(a, vm("mid", disks=attached))
+        start(a, "mid")
+        stamp(a, "app.moved", "new")
+        back_up(a, "mid")
+        packs = set(repository.glob("data/*/*")) - older
+        stop(a, "mid")
+        apply(a, vm("mid", run=False))
+        back_up(a, "mid")
+        apply(a, vm("db", run=False, disks=attached))
+        back_up(a)
+
+        def planned():
+            plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"]
+            return next(o for o in plan if o["name"] == "app.moved")
+
+        self.assertEqual(planned()["reason"], "from the point of VM 'mid'")
+        with unreadable([repository / "snapshots"]):
+            self.assertEqual(planned()["action"], "blocked", "the points of `mid` cannot be listed")
+        with unreadable(packs):
+            self.assertIn("unreadable point of VM 'mid'", planned()["reason"])
+            self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
+            self.assertNotIn("db", vms(b))
+            run(b, "site", "rebuild", "nas", "--yes", "--accept-data-loss")
+            self.assertEqual(stamp_of(b, "app.moved"), "old")
+        b.delete("db")
+        erase(b, "db.root", "app.moved")
+        run(b, "site", "rebuild", "nas", "--yes")
+        self.assertEqual(stamp_of(b, "app.moved"), "new")
 
 
 if __name__ == "__main__":
