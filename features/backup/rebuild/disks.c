@@ -230,9 +230,9 @@ static int survey_vm(struct search *s, struct rebuild_item *item)
 	struct task *t = s->r->task;
 	bool is_restored = item->action == REBUILD_RESTORE;
 	struct opened_point point;
-	int rc = is_restored ? 0 : survey_select_point(s->r, item, s->r->request.source.key.target);
+	int rc = is_restored ? 0 : survey_search_targets(s->r, item);
 
-	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND && rc != -EINPROGRESS)
 		note_unread(s, item, UINT64_MAX);
 	if (rc < 0)
 		return task_sleep(t, 0);
@@ -257,19 +257,19 @@ static bool is_absent(const struct rebuild_item *item, size_t i)
 	return item->disks[i] == DISK_BLANK && !is_skipped(unpack_at(disks_of(item->definition.root), i));
 }
 
-/* Returns the time from which earlier points are searched for the absent disk @i of the VM @item: that of the VM's
- * point, or of a newer point that has the disk. Returns UINT64_MAX if the disk has no ID to search for. */
+/* Returns the time from which earlier points are searched for the absent disk @i of the VM @item: that of the
+ * newest point that has the disk, or else of the VM's point. Returns UINT64_MAX if the disk has no ID to search for. */
 static usec_t find_disk_start(const struct search *s, const struct rebuild_item *item, size_t i)
 {
-	usec_t since = item->point.time;
 	char id[VOLUME_NAME_ID];
+	usec_t since = 0;
 
 	if (!unpack_str(identity_of(item->definition.root, i, true), id, sizeof id))
 		return UINT64_MAX;
 	for (size_t k = 0; k < s->n_saved; k++)
 		if (strcmp(s->saved[k].id, id) == 0 && s->saved[k].point.time > since)
 			since = s->saved[k].point.time;
-	return since;
+	return since > 0 ? since : item->point.time;
 }
 
 /* Returns the earliest find_disk_start() of all absent disks, or UINT64_MAX if there is none. */
@@ -369,6 +369,18 @@ static void mark_not_found(const struct search *s, struct rebuild_item *item)
 			      "and those of deleted VMs");
 }
 
+/* Blocks the volume @item if it would be restored from a point that is older than an unreadable one. @own is the error
+ * of listing the volume's own points, or has no code. */
+static void block_if_outdated(const struct search *s, struct rebuild_item *item, const struct err *own)
+{
+	if (item->action != REBUILD_RESTORE || s->r->request.accept_loss)
+		return;
+	if (own->code)
+		survey_decide(item, REBUILD_BLOCKED, own->text);
+	else if (item->point.time < s->unread_until)
+		survey_decide(item, REBUILD_BLOCKED, s->unread.text);
+}
+
 /* Creates the volume item @ret for a @disk that is missing from the restore point of @vm, and looks for its data. The
  * disk may have been backed up as a separate volume, or as a disk of another VM. */
 static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t disk, struct rebuild_item *ret)
@@ -376,6 +388,7 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 	struct backup_source source = vm->point.source;
 	char id[VOLUME_NAME_ID] = "";
 	struct task *t = s->r->task;
+	struct err own = {0};
 	int rc;
 
 	*ret = (struct rebuild_item){
@@ -391,13 +404,14 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 	text_fit(t->query.at, sizeof t->query.at, s->r->request.name);
 	rc = name_is_valid(ret->key.name) && name_is_valid(id) ? points_select(t, &source, &ret->point)
 							       : PROTO_E_NOT_FOUND;
-	if (rc == PROTO_E_NOT_FOUND)
+	if (rc == PROTO_E_NOT_FOUND) {
 		mark_not_found(s, ret);
-	else if (rc < 0)
-		survey_decide(ret, REBUILD_BLOCKED, t->error.text);
+	} else if (rc < 0) {
+		(void)err_set(&own, rc, "%s", t->error.text);
+		survey_decide(ret, REBUILD_BLOCKED, own.text);
+	}
 	survey_volume(s, ret, id);
-	if (ret->action == REBUILD_RESTORE && ret->point.time < s->unread_until && !s->r->request.accept_loss)
-		survey_decide(ret, REBUILD_BLOCKED, s->unread.text);
+	block_if_outdated(s, ret, &own);
 	/* REBUILD_KEEP means that the disk has moved to another VM since the configuration was saved. */
 	if (ret->action == REBUILD_KEEP)
 		survey_decide(vm, REBUILD_BLOCKED, "a later point gives its disk to another VM; use kedge restore");

@@ -84,6 +84,10 @@ int survey_points(struct rebuild *r) KEDGE_MUST_CHECK;
 /* Chooses the restore point of @item on @target, and stores it in item->point. Returns PROTO_E_NOT_FOUND if there is
  * none. */
 int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target) KEDGE_MUST_CHECK;
+/* Calls survey_select_point() for each target of @item until one has a point. The target that the administrator has
+ * named is first, because the others may have been tampered with. Returns -EINPROGRESS if a dry run cannot search a
+ * target because it is not defined yet. */
+int survey_search_targets(const struct rebuild *r, struct rebuild_item *item) KEDGE_MUST_CHECK;
 
 /* [loop] Returns whether this cluster has the object or the boot file @key. */
 bool survey_exists(struct store *store, const struct resource_key *key);

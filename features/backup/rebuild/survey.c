@@ -379,9 +379,7 @@ int survey_select_point(const struct rebuild *r, struct rebuild_item *item, cons
 	return rc;
 }
 
-/* Chooses the restore point of @item, or marks the item as lost or blocked. The target that the administrator has named
- * is searched first, because the others may have been tampered with. */
-static void choose_point(const struct rebuild *r, struct rebuild_item *item)
+int survey_search_targets(const struct rebuild *r, struct rebuild_item *item)
 {
 	const struct msgpack_object *targets = unpack_key(item->object, "targets");
 	int rc = survey_select_point(r, item, r->request.source.key.target);
@@ -394,8 +392,16 @@ static void choose_point(const struct rebuild *r, struct rebuild_item *item)
 			rc = err_set(&r->task->error, -EINPROGRESS, "not checked: its target '%s' is not defined yet",
 				     target);
 	}
+	return rc;
+}
+
+/* Chooses the restore point of @item, or marks the item as lost or blocked. */
+static void choose_point(const struct rebuild *r, struct rebuild_item *item)
+{
+	int rc = survey_search_targets(r, item);
+
 	item->has_no_point = rc == PROTO_E_NOT_FOUND;
-	if (rc == PROTO_E_NOT_FOUND && unpack_count(targets) == 0)
+	if (rc == PROTO_E_NOT_FOUND && unpack_count(unpack_key(item->object, "targets")) == 0)
 		survey_decide(item, REBUILD_LOST,
 			      unpack_key(item->object, "set") ? "never backed up; its set creates a new member"
 							      : "never backed up");

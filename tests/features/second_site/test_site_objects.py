@@ -250,6 +250,10 @@ class Identity(TwoSites):
         self.assertEqual([stamp_of(a, name) for name in ("nvr.video", aside)], ["away", "home"])
 
 
+def planned(c, name):
+    return next(o for o in c.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"] if o["name"] == name)
+
+
 @contextlib.contextmanager
 def unreadable(files):
     modes = {file: file.stat().st_mode for file in files}
@@ -357,19 +361,15 @@ class Rebuild(TwoSites):
         packs = set(repository.glob("data/*/*")) - older
         stop(a, "mid")
         apply(a, vm("mid", run=False))
-        back_up(a, "mid")
+        back_up(a, "mid", "db")
         apply(a, vm("db", run=False, disks=attached))
         back_up(a)
 
-        def planned():
-            plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"]
-            return next(o for o in plan if o["name"] == "app.moved")
-
-        self.assertEqual(planned()["reason"], "from the point of VM 'mid'")
+        self.assertEqual(planned(b, "app.moved")["reason"], "from the point of VM 'mid'")
         with unreadable([repository / "snapshots"]):
-            self.assertEqual(planned()["action"], "blocked", "the points of `mid` cannot be listed")
+            self.assertEqual(planned(b, "app.moved")["action"], "blocked", "the points of `mid` cannot be listed")
         with unreadable(packs):
-            self.assertIn("unreadable point of VM 'mid'", planned()["reason"])
+            self.assertIn("unreadable point of VM 'mid'", planned(b, "app.moved")["reason"])
             self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
             self.assertNotIn("db", vms(b))
             run(b, "site", "rebuild", "nas", "--yes", "--accept-data-loss")
@@ -378,6 +378,31 @@ class Rebuild(TwoSites):
         erase(b, "db.root", "app.moved")
         run(b, "site", "rebuild", "nas", "--yes")
         self.assertEqual(stamp_of(b, "app.moved"), "new")
+
+    def test_an_unreadable_repository_blocks_a_moved_disk(self):
+        """One disk was last backed up as a volume, and one by a VM on another target."""
+        a, b = self.a, self.b
+        for c in (a, b):
+            run(c, "backup-policy", "rm", "all")
+        other = {**self.target, "name": "other", "path": a.root + "/other"}
+        pathlib.Path(other["path"]).mkdir()
+        apply(a, vm("app", disks=[disk("root"), disk("moved")]), vm("db"))
+        back_up(a, "db", "app")
+        for c in (a, b):
+            apply(c, other)
+        apply(a, vm("far", disks=[disk("root"), disk("moved")]))
+        run(a, "backup", "run", "far", "--target", "other")
+        for name in ("app", "db", "far"):
+            stop(a, name)
+            apply(a, vm(name, run=False))
+        run(a, "backup", "run", "volume:app.moved", "--target", "nas")
+        apply(a, vm("db", run=False, disks=[disk("root"), {"name": "one", "volume": "app.moved"},
+                                            {"name": "two", "volume": "far.moved"}]))
+        run(a, "backup", "run", "site:configuration", "--target", "nas")
+        for name, target, pattern in (("app.moved", self.target, "app.moved*"), ("far.moved", other, "far*")):
+            self.assertEqual(planned(b, name)["action"], "restore")
+            with unreadable(pathlib.Path(target["path"]).glob(f"**/{pattern}/snapshots")):
+                self.assertEqual(planned(b, name)["action"], "blocked", name)
 
 
 if __name__ == "__main__":
