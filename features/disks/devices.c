@@ -130,17 +130,35 @@ static glob_t devices_of(const char *sysfs, int fd)
 	return matching("%s/fs/btrfs/%.8s-%.4s-%.4s-%.4s-%s/devices/*", sysfs, id, id + 8, id + 12, id + 16, id + 20);
 }
 
+/* Returns the device that is mounted on @path, according to the kernel's table. It does not access the file system. */
+static glob_t device_mounted_on(const char *sysfs, const char *path)
+{
+	char line[2 * PATH_MAX], point[4096 + 1], number[24], found[sizeof number] = "";
+	FILE *table = fopen("/proc/self/mountinfo", "re");
+
+	while (table && fgets(line, sizeof line, table))
+		if (sscanf(line, "%*s %*s %23s %*s %4096s", number, point) == 2 && strcmp(point, path) == 0)
+			memcpy(found, number, sizeof found);
+	if (table)
+		(void)fclose(table);
+	return found[0] ? matching("%s/dev/block/%s", sysfs, found) : (glob_t){0};
+}
+
 static void mark_holders(const struct disk_paths *paths, bool is_volumes, struct disk_devices *all)
 {
 	char path[PATH_MAX];
+	struct stat st;
 	int fd;
 
 	(void)snprintf(path, sizeof path, "%s/%s", paths->data_dir, is_volumes ? "volumes" : "");
 	fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (fd < 0)
-		return;
-	mark(all, devices_of(paths->sysfs, fd), is_volumes, 0);
-	(void)close(fd);
+	/* An XFS that has shut down fails both calls, and its disk is the one that the user needs to find. */
+	if (fd >= 0 && fstat(fd, &st) == 0)
+		mark(all, devices_of(paths->sysfs, fd), is_volumes, 0);
+	else
+		mark(all, device_mounted_on(paths->sysfs, path), is_volumes, 0);
+	if (fd >= 0)
+		(void)close(fd);
 }
 
 /* ---- health ---- */

@@ -63,9 +63,11 @@ class DeadDisk(unittest.TestCase):
         self.begin("xfs")
         self.create()
         self.c.command(1, "snapshot", "create", "db", "first")
+        device = os.path.basename(run("findmnt", "-no", "SOURCE", self.volumes))
         run("xfs_io", "-x", "-c", "shutdown", self.volumes)
         self.assert_avoided()
         self.wait_rebuilt()
+        self.assertRegex(self.c.command(1, "node", "disks", "n2").stdout, rf"(?m)^{device} .* volumes ")
         self.c.wait_for(lambda: holders() == ["n1", "n3"], 60, "the snapshot is copied", poll=2)
 
     def test_the_device_below_ext4_returns_only_errors(self):
