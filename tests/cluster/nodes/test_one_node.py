@@ -56,6 +56,10 @@ class Votes(Pair):
         self.assertIn(f"gives up its vote so that n{survivor} can continue",
                       c.command(leaver, "node", "drain", "--dry-run", "--json").stdout)
         c.command(leaver, *SHUTDOWN)
+        # The survivor commits the demotion alone, and the leaver can name the only voter only once it has stored that.
+        c.put_secret(survivor, "alone", "0")
+        applied = c.status(survivor, stale=True)["applied"]
+        c.wait_for(lambda: c.status(leaver, stale=True)["applied"] >= applied, 30, "the leaver has every entry")
         c.kill_node(leaver)
         c.put_secret(survivor, "alone", "1")
         c.kill(survivor)
