@@ -15,7 +15,7 @@
 
 /* The priority of a VM whose definition sets none. */
 #define PRIORITY_USUAL 100
-/* The most earlier points of one VM that are searched for a missing disk. */
+/* The most earlier points of one VM that are searched for a disk of which no copy has been found. */
 #define EARLIER_POINTS_MAX 16
 
 /* A disk that was found in a VM's restore point. */
@@ -258,8 +258,9 @@ static bool is_absent(const struct rebuild_item *item, size_t i)
 }
 
 /* Returns the time from which earlier points are searched for the absent disk @i of the VM @item: that of the
- * newest point that has the disk, or else of the VM's point. Returns UINT64_MAX if the disk has no ID to search for. */
-static usec_t find_disk_start(const struct search *s, const struct rebuild_item *item, size_t i)
+ * newest point that has the disk, or else of the VM's point. Returns UINT64_MAX if the disk has no ID to search for, or
+ * if @only_found is set and no point has it. */
+static usec_t find_disk_start(const struct search *s, const struct rebuild_item *item, size_t i, bool only_found)
 {
 	char id[VOLUME_NAME_ID];
 	usec_t since = 0;
@@ -269,17 +270,19 @@ static usec_t find_disk_start(const struct search *s, const struct rebuild_item 
 	for (size_t k = 0; k < s->n_saved; k++)
 		if (strcmp(s->saved[k].id, id) == 0 && s->saved[k].point.time > since)
 			since = s->saved[k].point.time;
-	return since > 0 ? since : item->point.time;
+	if (since > 0)
+		return since;
+	return only_found ? UINT64_MAX : item->point.time;
 }
 
 /* Returns the earliest find_disk_start() of all absent disks, or UINT64_MAX if there is none. */
-static usec_t find_search_start(const struct search *s)
+static usec_t find_search_start(const struct search *s, bool only_found)
 {
 	usec_t since = UINT64_MAX;
 
 	for (const struct rebuild_item *item = s->r->items; item < s->r->items + s->r->n_items; item++)
 		for (size_t i = 0; item->disks[i]; i++) {
-			usec_t start = is_absent(item, i) ? find_disk_start(s, item, i) : UINT64_MAX;
+			usec_t start = is_absent(item, i) ? find_disk_start(s, item, i, only_found) : UINT64_MAX;
 
 			if (start < since)
 				since = start;
@@ -287,32 +290,59 @@ static usec_t find_search_start(const struct search *s)
 	return since;
 }
 
-/* Adds the disks in the earlier points of the VM @item to s->saved, back to the last point before the time @since.
- * A point that cannot be read ends the search with s->unread, because it may have the newest data of a disk. */
-static int list_earlier_disks(struct search *s, const struct rebuild_item *item, usec_t since)
+/* Moves @cursor back through at most @limit points of the VM @item, to the last point before the time @since, and adds
+ * their disks to s->saved. Sets cursor->time to 0 if no further point can be read. An unreadable point is recorded in
+ * s->unread, because it may have the newest data of a disk. */
+static int list_earlier_disks(struct search *s, const struct rebuild_item *item, struct chosen_point *cursor,
+			      usec_t since, size_t limit)
 {
-	struct chosen_point earlier = item->point;
 	struct task *t = s->r->task;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < EARLIER_POINTS_MAX && earlier.time >= since; i++) {
+	for (size_t i = 0; rc == 0 && i < limit && cursor->time >= since; i++) {
 		struct opened_point point;
 
 		t->query = (struct backup_query){.is_rebuild = true};
-		memcpy(t->query.vm, earlier.source.vm, sizeof t->query.vm);
-		rc = points_step_back(t, &earlier);
-		if (rc == PROTO_E_NOT_FOUND)
+		memcpy(t->query.vm, cursor->source.vm, sizeof t->query.vm);
+		rc = points_step_back(t, cursor);
+		if (rc == PROTO_E_NOT_FOUND) {
+			cursor->time = 0;
 			return 0;
+		}
 		if (rc < 0)
 			break;
-		rc = open_point(t, &earlier, &point);
+		rc = open_point(t, cursor, &point);
 		if (rc == 0)
-			list_disks(s, item, &earlier, &point);
+			list_disks(s, item, cursor, &point);
 		point_close(&point);
 	}
-	if (rc < 0)
-		note_unread(s, item, earlier.time);
+	if (rc < 0) {
+		note_unread(s, item, cursor->time);
+		cursor->time = 0;
+	}
 	return task_sleep(t, 0);
+}
+
+/* Adds the disks in the earlier points of all VMs to s->saved. The first round has a limit, because a new disk is in no
+ * point. The second has none: it reads every point that is newer than a copy that has been found. */
+static int search_earlier_points(struct search *s)
+{
+	const struct rebuild *r = s->r;
+	struct chosen_point *cursors = xcalloc(r->n_items + 1, sizeof *cursors);
+	usec_t since = find_search_start(s, false);
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
+		if (survey_is_kind(&r->items[i], "vm") && r->items[i].point.id[0]) {
+			cursors[i] = r->items[i].point;
+			rc = list_earlier_disks(s, &r->items[i], &cursors[i], since, EARLIER_POINTS_MAX);
+		}
+	since = find_search_start(s, true);
+	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
+		if (cursors[i].time > 0)
+			rc = list_earlier_disks(s, &r->items[i], &cursors[i], since, SIZE_MAX);
+	free(cursors);
+	return rc;
 }
 
 /* ---- the second pass: volumes, and disks that their VM's restore point lacks ---- */
@@ -450,7 +480,6 @@ int disks_survey(struct rebuild *r)
 {
 	struct search s = {.r = r};
 	size_t n = r->n_items;
-	usec_t since;
 	int rc = 0;
 
 	for (struct rebuild_item *item = r->items; rc == 0 && item < r->items + n; item++)
@@ -458,10 +487,8 @@ int disks_survey(struct rebuild *r)
 			rc = survey_vm(&s, item);
 		else if (item->stage == STAGE_DATA && item->action == REBUILD_RESTORE)
 			set_priority(r, item, unpack_key(item->definition.root, "vm"));
-	since = find_search_start(&s);
-	for (const struct rebuild_item *item = r->items; rc == 0 && item < r->items + n; item++)
-		if (survey_is_kind(item, "vm") && item->point.id[0])
-			rc = list_earlier_disks(&s, item, since);
+	if (rc == 0)
+		rc = search_earlier_points(&s);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		struct rebuild_item *item = &r->items[i];
 		char uuid[UUID_BYTES] = "";

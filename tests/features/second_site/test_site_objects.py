@@ -361,7 +361,7 @@ class Rebuild(TwoSites):
         packs = set(repository.glob("data/*/*")) - older
         stop(a, "mid")
         apply(a, vm("mid", run=False))
-        back_up(a, "mid", "db")
+        back_up(a, *["mid"] * 17, "db")  # one more than EARLIER_POINTS_MAX
         apply(a, vm("db", run=False, disks=attached))
         back_up(a)
 
