@@ -195,6 +195,8 @@ class Seeded(Case):
     def cut_power(self) -> None:
         self.primary()
         self.guest.call("flush")
+        for node in self.c.nodes:  # all at once: a replica that is dropped just before the others fail is kept (V36)
+            self.c.kill_node(node.number)
         for node in self.c.nodes:
             self.c.power_cut(node.number)
         for node in self.c.nodes:
