@@ -70,6 +70,29 @@ static void send_reports(struct guests *g, usec_t now)
 	buf_free(&encoded);
 }
 
+/* Removes the first unsent report of a stall of @guest from the queue, with all later reports of @guest. Returns that
+ * report, or one without a cause if there is none. */
+static struct command_vm_observed take_unsent_stall(struct guests_reports *r, const struct guest *guest)
+{
+	struct command_vm_observed c, ret = {0};
+	size_t kept = r->n_sent * sizeof c;
+
+	for (size_t at = kept; at < r->queue.len; at += sizeof c) {
+		bool is_own;
+
+		memcpy(&c, r->queue.data + at, sizeof c);
+		is_own = c.gen == guest->gen && strcmp(c.vm, guest->vm) == 0;
+		if (is_own && !ret.cause && (c.cause == CAUSE_FROZEN || c.cause == CAUSE_DISK))
+			ret = c;
+		if (is_own && ret.cause)
+			continue;
+		memcpy(r->queue.data + kept, &c, sizeof c);
+		kept += sizeof c;
+	}
+	r->queue.len = kept;
+	return ret;
+}
+
 /* ---- one guest ---- */
 
 static void boots(struct guests *g, struct guest *guest, usec_t start_time)
@@ -112,8 +135,13 @@ void guest_observe_exit(struct guests *g, const struct guest *guest)
 {
 	const struct guest_observer *o = &guest->observer;
 	usec_t now = clock_boottime(), since_good = o->last_good ? now - o->last_good : 0;
+	/* I3: the end of the instance can overtake its reports, which the store would then ignore. */
+	struct command_vm_observed unsent = take_unsent_stall(&g->reports, guest);
 
-	if (o->stall_cause)
+	if (unsent.cause)
+		node_vm_explain_end(g->node, guest->vm, guest->gen,
+				    o->stall_cause > unsent.cause ? o->stall_cause : unsent.cause, now - unsent.at, 0);
+	else if (o->stall_cause)
 		node_vm_explain_end(g->node, guest->vm, guest->gen, o->stall_cause, now - o->stalled, 0);
 	else if (guest->health.verdict[0] && guest->resumed)
 		node_vm_explain_end(g->node, guest->vm, guest->gen, CAUSE_UNHEALTHY, since_good, since_good);

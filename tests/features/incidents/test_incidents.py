@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Each kind of interruption has one record with the right cause and times, and the reports derive from it."""
+import concurrent.futures
 import csv
 import json
 import pathlib
@@ -310,6 +311,33 @@ class Site(StandIns):
                                       if r["end"] and Record(r).end > healed), "the freeze is recorded")
         self.assert_began(row, began, frozen)
         self.assertEqual(row["cause"], "node-lost" if row["placed"] else "frozen")
+
+    def test_a_restart_overtakes_the_report_of_a_freeze(self):
+        """The quorum is lost just after a boot, so the report of the freeze waits behind that of the boot."""
+        c = self.c
+        self.create("late")
+        self.wait_armed()
+        self.kedge("vm", "stop", "late", "--wait")
+        self.kedge("vm", "start", "late")
+        qemu = c.wait_for(lambda: c.qemus("late")[0], 60, "it has a QEMU", poll=0.01)
+        self.via, pid = c.node(qemu.node).number, qemu.pid
+        c.wait_for(lambda: stand_ins.call(c.node(self.via), "vm.list", stale=True)["vms"][0]["state"] == "running", 60,
+                   "it runs", poll=0.01)
+        others, began = {1, 2, 3} - {self.via}, time.time()
+        for i in others:
+            c.stop(i)
+        self.until(lambda: processes.state(pid) in processes.STOPPED, "the guest is frozen")
+        frozen = time.time()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            restart = pool.submit(self.kedge, "vm", "restart", "late", "--hard", "--timeout", "60s")
+            c.holds_for(lambda: processes.state(pid) in processes.STOPPED, 2 * TOLERANCE_S, "it stays frozen")
+            healed = time.time()
+            for i in others:
+                c.cont(i)
+            restart.result()
+        row = self.until(lambda: next(r for r in self.records("late", "frozen", "node-lost")
+                                      if r["end"] and Record(r).end > healed), "the freeze is recorded")
+        self.assert_began(row, began, frozen)
 
     def test_power_loss(self):
         for vm in "left", "right":
