@@ -104,9 +104,12 @@ class Admin:
     def delete(self, vm):
         self.site.ledgers[vm].must_exist = False
         self.kedge("vm", "rm", vm, "--wait")
-        for volume in self.rows("volume"):
-            if volume["name"].startswith(vm + "."):
-                self.kedge("volume", "rm", volume["name"])
+        for name in self.volumes_named(vm):
+            self.kedge("volume", "rm", name)
+
+    def volumes_named(self, vm):
+        """The names that begin with that of @vm. A deleted volume is left out, because it may vanish at any time."""
+        return [v["name"] for v in self.rows("volume") if v["name"].startswith(vm + ".") and not awaits_erasure(v)]
 
     def disks(self, vm):
         return {v["name"].split(".")[1]: v for v in self.rows("volume") if v["vm"] == vm}
@@ -270,9 +273,9 @@ def roll_back_instantly(a):
     ledger.roll_back(TARGET)
     a.kedge("snapshot", "rollback", vm, "latest", "--target", TARGET, "--instant")
     ledger.undone -= ledger.points[TARGET]
-    for volume in a.rows("volume"):
-        if volume["name"].startswith(vm + ".") and "-before-" in volume["name"]:
-            a.kedge("volume", "rm", volume["name"])
+    for name in a.volumes_named(vm):
+        if "-before-" in name:
+            a.kedge("volume", "rm", name)
 
 
 @operation(2)

@@ -81,7 +81,8 @@ class Comparison:
 
     def was_stopped_in_boot(self, run):
         """Such a guest never counts as up, however long it takes to react."""
-        began = max([self.samples[0].time] + [s.time for s in self.samples if s.state == GONE and s.time < run[0].time])
+        began = max((s.time for s in self.samples if s.state == GONE and s.time < run[0].time),
+                    default=self.samples[0].time - TOLERANCE_S)  # the request may precede the first sample
         return any(began <= at <= run[0].time + TOLERANCE_S for at in self.shutdowns)
 
     def was_blind(self, node, first, last):
