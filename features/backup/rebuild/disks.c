@@ -36,6 +36,7 @@ struct search {
 	/* Why a point could not be listed or opened, and a time that no such point is newer than, or 0. */
 	struct err unread;
 	usec_t unread_until;
+	bool is_incomplete; /* such a point was among those that are searched for a disk without any copy */
 };
 
 static const struct msgpack_object *disks_of(const struct msgpack_object *definition)
@@ -337,10 +338,17 @@ static int search_earlier_points(struct search *s)
 			cursors[i] = r->items[i].point;
 			rc = list_earlier_disks(s, &r->items[i], &cursors[i], since, EARLIER_POINTS_MAX);
 		}
+	s->is_incomplete = s->unread.code != 0;
 	since = find_search_start(s, true);
-	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
-		if (cursors[i].time > 0)
-			rc = list_earlier_disks(s, &r->items[i], &cursors[i], since, SIZE_MAX);
+	for (size_t next = 0; rc == 0 && next < r->n_items;) {
+		size_t i = next++;
+
+		if (cursors[i].time < since)
+			continue;
+		rc = list_earlier_disks(s, &r->items[i], &cursors[i], since, SIZE_MAX);
+		since = find_search_start(s, true); /* a copy that was just found can move it either way */
+		next = 0;
+	}
 	free(cursors);
 	return rc;
 }
@@ -391,7 +399,7 @@ static void survey_volume(const struct search *s, struct rebuild_item *item, con
  * blocked instead, so that another attempt can find its data. */
 static void mark_not_found(const struct search *s, struct rebuild_item *item)
 {
-	if (s->unread.code)
+	if (s->is_incomplete)
 		survey_decide(item, s->r->request.accept_loss ? REBUILD_LOST : REBUILD_BLOCKED, s->unread.text);
 	else
 		survey_decide(item, REBUILD_LOST,
