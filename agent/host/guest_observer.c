@@ -71,7 +71,7 @@ static void send_reports(struct guests *g, usec_t now)
 }
 
 /* Removes the first unsent report of a stall of @guest from the queue, with all later reports of @guest. Returns that
- * report, or one without a cause if there is none. */
+ * report, or one without a cause if there is none. A later freeze becomes its cause. */
 static struct command_vm_observed take_unsent_stall(struct guests_reports *r, const struct guest *guest)
 {
 	struct command_vm_observed c, ret = {0};
@@ -84,6 +84,8 @@ static struct command_vm_observed take_unsent_stall(struct guests_reports *r, co
 		is_own = c.gen == guest->gen && strcmp(c.vm, guest->vm) == 0;
 		if (is_own && !ret.cause && (c.cause == CAUSE_FROZEN || c.cause == CAUSE_DISK))
 			ret = c;
+		if (is_own && c.cause == CAUSE_FROZEN)
+			ret.cause = CAUSE_FROZEN;
 		if (is_own && ret.cause)
 			continue;
 		memcpy(r->queue.data + kept, &c, sizeof c);
