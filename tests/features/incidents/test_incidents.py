@@ -315,27 +315,26 @@ class Site(StandIns):
     def test_a_restart_overtakes_the_report_of_a_freeze(self):
         """The quorum is lost just after a boot, so the report of the freeze waits behind that of the boot."""
         c = self.c
-        self.create("late")
+        self.create("young")
         self.wait_armed()
-        self.kedge("vm", "stop", "late", "--wait")
-        self.kedge("vm", "start", "late")
-        qemu = c.wait_for(lambda: c.qemus("late")[0], 60, "it has a QEMU", poll=0.01)
-        self.via, pid = c.node(qemu.node).number, qemu.pid
+        self.kedge("vm", "stop", "young", "--wait")
+        self.kedge("vm", "start", "young")
+        self.via = c.node(c.wait_for(lambda: c.qemus("young")[0].node, 60, "it has a QEMU", poll=0.01)).number
         c.wait_for(lambda: stand_ins.call(c.node(self.via), "vm.list", stale=True)["vms"][0]["state"] == "running", 60,
                    "it runs", poll=0.01)
         others, began = {1, 2, 3} - {self.via}, time.time()
         for i in others:
             c.stop(i)
-        self.until(lambda: processes.state(pid) in processes.STOPPED, "the guest is frozen")
+        pid = self.until(lambda: next(q.pid for q in c.qemus("young") if q.stopped), "the guest is frozen")
         frozen = time.time()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            restart = pool.submit(self.kedge, "vm", "restart", "late", "--hard", "--timeout", "60s")
+            restart = pool.submit(self.kedge, "vm", "restart", "young", "--hard", "--timeout", "60s")
             c.holds_for(lambda: processes.state(pid) in processes.STOPPED, 2 * TOLERANCE_S, "it stays frozen")
             healed = time.time()
             for i in others:
                 c.cont(i)
             restart.result()
-        row = self.until(lambda: next(r for r in self.records("late", "frozen", "node-lost")
+        row = self.until(lambda: next(r for r in self.records("young", "frozen", "node-lost")
                                       if r["end"] and Record(r).end > healed), "the freeze is recorded")
         self.assert_began(row, began, frozen)
 
