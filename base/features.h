@@ -177,5 +177,6 @@
 #define FEATURE_REPLACED_DISKS 22 /* an instant rollback replaces the disks of a VM */
 #define FEATURE_POOL_ERRORS    22 /* a node saves the count of errors of each named pool */
 #define FEATURE_COPY_REUSE     22 /* a returning node builds its new copy of the snapshots from its former one */
+#define FEATURE_MERGED_STOPS   22 /* a stop takes over the record of a restart whose guest has not ended yet */
 
 #endif

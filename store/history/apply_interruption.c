@@ -294,6 +294,13 @@ static void begin(struct subject *x, const struct command_vm_observed *c)
 	struct interruption *i = &x->open;
 
 	count_boots(&x->guest, c);
+	/* I2: a closed record of the restart would keep insert_before_stop() from recording an earlier failure. */
+	if (c->cause == CAUSE_STOP && i->cause == CAUSE_RESTART && is_request(x) &&
+	    x->s->level >= FEATURE_MERGED_STOPS) {
+		i->cause = CAUSE_STOP;
+		memcpy(i->detail, c->detail, sizeof i->detail);
+		return;
+	}
 	if (i->cause == CAUSE_STOP && is_request(x))
 		insert_before_stop(x, c);
 	if (i->id && !supersedes(x, c->cause)) {

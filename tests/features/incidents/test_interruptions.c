@@ -193,10 +193,12 @@ static void compare_month(const struct model *m, uint32_t month)
 
 static void compare_totals(void)
 {
+	uint32_t rows = DOWNTIME_MONTHS + (store_level(s) > FEATURE_INTERRUPTIONS); /* one sums the dropped months */
+
 	for (size_t i = 0; i < VMS; i++)
 		for (uint32_t ago = 0; ago < DOWNTIME_MONTHS; ago++)
 			compare_month(&models[i], month_of(now) - ago);
-	assert_in_range(number("SELECT count(*) FROM downtime"), 1, VMS * DOWNTIME_MONTHS);
+	assert_in_range(number("SELECT count(*) FROM downtime"), 1, VMS * rows);
 }
 
 /* ---- outages whose truth is known ---- */
@@ -336,6 +338,25 @@ static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
 	compare_totals();
 }
 
+/* The report of a freeze arrives after a restart and a stop have been requested. */
+static void two_requests_hide_no_outage(void **state KEDGE_UNUSED)
+{
+	open_at(FEATURE_MERGED_STOPS);
+	while (now < FIRST + DAYS * DAY) {
+		usec_t began = now += (1 + draw(200000)) * SEC, requested = pass();
+
+		assert_int_equal(ON(models, vm_restart, .hard = false), 0);
+		pass();
+		assert_int_equal(ON(models, vm_want, .run = false), 0);
+		OBSERVE(models, .type = OBSERVED_DOWN, .cause = CAUSE_FROZEN, .at = began);
+		account(models, CAUSE_FROZEN, began, requested);
+		account(models, CAUSE_STOP, requested, pass());
+		assert_int_equal(ON(models, vm_want, .run = true), 0);
+		boot(models);
+	}
+	compare_totals();
+}
+
 /* Long enough for the oldest months to be dropped. */
 static void marks_move_time_and_lose_none(void **state KEDGE_UNUSED)
 {
@@ -465,7 +486,7 @@ static void count_new_records(struct model *m)
 
 static void records_never_overlap_and_add_up(void **state KEDGE_UNUSED)
 {
-	open_at(FEATURE_INTERRUPTIONS);
+	open_at(FEATURE_MERGED_STOPS);
 	while (pass() < FIRST + DAYS * DAY) {
 		struct model *m = &models[draw(VMS)];
 
@@ -570,6 +591,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(totals_are_the_true_outages, tear_down),
+		cmocka_unit_test_teardown(two_requests_hide_no_outage, tear_down),
 		cmocka_unit_test_teardown(marks_move_time_and_lose_none, tear_down),
 		cmocka_unit_test_teardown(records_never_overlap_and_add_up, tear_down),
 		cmocka_unit_test_teardown(nothing_is_stored_below_the_level, tear_down),
