@@ -274,6 +274,20 @@ static void stop_what_is_dead(struct model *m)
 	boot(m);
 }
 
+static void restart_and_stop_what_was_frozen(struct model *m)
+{
+	usec_t began = now, requested = pass();
+
+	assert_int_equal(ON(m, vm_restart, .hard = false), 0);
+	pass();
+	assert_int_equal(ON(m, vm_want, .run = false), 0);
+	OBSERVE(m, .type = OBSERVED_DOWN, .cause = CAUSE_FROZEN, .at = began);
+	account(m, CAUSE_FROZEN, began, requested);
+	account(m, CAUSE_STOP, requested, pass());
+	assert_int_equal(ON(m, vm_want, .run = true), 0);
+	boot(m);
+}
+
 /* The request overtakes the report that the guest is up. */
 static void restart_after_crash(struct model *m)
 {
@@ -320,11 +334,12 @@ static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
 							  restart,
 							  restart_what_is_dead,
 							  stop_what_is_dead,
+							  restart_and_stop_what_was_frozen,
 							  restart_after_crash,
 							  stop_and_rename,
 							  delete_and_undelete};
 
-	open_at(FEATURE_INTERRUPTIONS);
+	open_at(FEATURE_MERGED_STOPS);
 	while (now < FIRST + DAYS * DAY) {
 		struct model *m = &models[draw(VMS)];
 		struct guest_record guest;
@@ -334,25 +349,6 @@ static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
 		guest = guest_of(m);
 		assert_string_equal(guest.vm, m->name);
 		assert_int_equal(guest.open + guest.deleted, 0);
-	}
-	compare_totals();
-}
-
-/* The report of a freeze arrives after a restart and a stop have been requested. */
-static void two_requests_hide_no_outage(void **state KEDGE_UNUSED)
-{
-	open_at(FEATURE_MERGED_STOPS);
-	while (now < FIRST + DAYS * DAY) {
-		usec_t began = now += (1 + draw(200000)) * SEC, requested = pass();
-
-		assert_int_equal(ON(models, vm_restart, .hard = false), 0);
-		pass();
-		assert_int_equal(ON(models, vm_want, .run = false), 0);
-		OBSERVE(models, .type = OBSERVED_DOWN, .cause = CAUSE_FROZEN, .at = began);
-		account(models, CAUSE_FROZEN, began, requested);
-		account(models, CAUSE_STOP, requested, pass());
-		assert_int_equal(ON(models, vm_want, .run = true), 0);
-		boot(models);
 	}
 	compare_totals();
 }
@@ -591,7 +587,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(totals_are_the_true_outages, tear_down),
-		cmocka_unit_test_teardown(two_requests_hide_no_outage, tear_down),
 		cmocka_unit_test_teardown(marks_move_time_and_lose_none, tear_down),
 		cmocka_unit_test_teardown(records_never_overlap_and_add_up, tear_down),
 		cmocka_unit_test_teardown(nothing_is_stored_below_the_level, tear_down),
