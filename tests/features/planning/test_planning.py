@@ -127,8 +127,7 @@ class History(Case):
     def test_the_advised_commands_resolve_the_findings(self):
         c = self.c
         for vm in ("idle", "busy", "large"):
-            c.apply(1,
-                    c.vm_yaml(vm, extra="networks: []\nplacement: {nodes: [%s]}\n" % ("n1" if vm == "busy" else "n9")))
+            c.apply(1, c.vm_yaml(vm, extra="networks: []\nplacement: {nodes: [n9]}\n"))
         self.addCleanup(self.remove, "idle", "busy", "large")
         c.command(1, "vm", "set", "large", "vcpus=8", "memory=2GiB")
         self.assertGreater(c.kedge(c.leader(), "capacity", "--forecast")["resources"][1]["current"], 2 * GIB)
@@ -144,6 +143,8 @@ class History(Case):
             rows.update({self.key(vm): (cpu, memory, 0, 0, 0, 0, 1), ~self.key(vm) % 2 ** 64: (vcpus,)})
         for node in c.nodes:
             history_files.write_hours(node, 200, lambda _: rows)
+        # Only now, because the prediction for a running VM is kept for an hour.
+        c.apply(1, c.vm_yaml("busy", extra="networks: []\nplacement: {nodes: [n1]}\n"))
         c.wait_for(lambda: c.runs_on("busy"), 60, "a guest runs")
         self.assertGreater(c.kedge(1, "balance")["nodes"][0]["load"], 0.9 / os.cpu_count(), "its predicted load")
         advice = c.kedge(1, "advise")["advice"]
