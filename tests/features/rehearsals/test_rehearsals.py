@@ -36,6 +36,8 @@ class Standbys(harness.ClusterCase):
         self.owner = self.until(lambda: self.c.runs_on("till"), "it runs")
         self.standbys = [i for i in (1, 2, 3) if i != self.owner]
         self.until(lambda: disks.is_whole(self.c, None, "till.root"), "its replicas are in sync")
+        # One verified standby makes the claim true. A trial in progress on the other would meet a fault halfway.
+        self.until(lambda: self.rehearse() == (0, []), "both standbys have ended their trials")
         wait_claim(self.c, "yes")
 
     def rehearse(self):
