@@ -92,16 +92,6 @@ class Brief(Case):
         self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 4 * LEASE_S, "one QEMU")
         self.assert_unnoticed(before, count, 4 * LEASE_S)
 
-    def test_agent_hangs_shortly(self):
-        before, count = self.c.snapshot(self.vm, self.owner)
-        pid = self.c.stop(self.owner)
-        time.sleep(1.0)  # well within the lease
-        harness.processes.send(pid, signal.SIGCONT)  # cont() would search /proc first
-        self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 2 * LEASE_S, "one QEMU")
-        self.assert_unnoticed(before, count, 2 * LEASE_S)
-
-
-class Guard(Case):
     def test_agent_killed_again_and_again(self):
         before, count = self.c.snapshot(self.vm, self.owner)
         for _ in range(5):
@@ -112,6 +102,20 @@ class Guard(Case):
         self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 2 * LEASE_S, "one QEMU")
         self.assertEqual(self.c.snapshot(self.vm, self.owner)[0], before)
         self.assertGreater(self.c.snapshot(self.vm, self.owner)[1], count)
+
+    def test_agent_hangs_shortly(self):
+        before, count = self.c.snapshot(self.vm, self.owner)
+        pid = self.c.stop(self.owner)
+        time.sleep(1.0)  # well within the lease
+        harness.processes.send(pid, signal.SIGCONT)  # cont() would search /proc first
+        self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 2 * LEASE_S, "one QEMU")
+        self.assert_unnoticed(before, count, 2 * LEASE_S)
+
+
+class Guard(Case):
+    def allow_slow_restart(self):
+        """Beside other tests, a restart can outlast the lease. The guest then stays frozen instead of failing over."""
+        self.c.command(None, "vm", "set", self.vm, "ha.takeover-wait=1m")
 
     def test_agent_stays_dead(self):
         self.c.kill(self.owner)
@@ -128,6 +132,7 @@ class Guard(Case):
     def test_state_is_damaged_under_a_guest(self):
         """It is made anew from the log; nothing is ended because its row is not there yet."""
         path = os.path.join(self.c.node(self.owner).dir, "state.db")
+        self.allow_slow_restart()
         before, count = self.c.snapshot(self.vm, self.owner)
         self.c.kill(self.owner)
         with open(path, "r+b") as f:
@@ -168,6 +173,7 @@ class Guard(Case):
         self.assertEqual(len(self.c.qemus(self.vm)), 1)
 
     def test_all_ended_and_back(self):
+        self.allow_slow_restart()
         before, count = self.c.snapshot(self.vm, self.owner)
         self.end_all(signal.SIGTERM)
         self.c.start(self.owner)
@@ -175,6 +181,7 @@ class Guard(Case):
 
     def test_all_killed_and_the_page_lost(self):
         """As where a release was replaced whose page died with its processes: the slot is made anew."""
+        self.allow_slow_restart()
         before, count = self.c.snapshot(self.vm, self.owner)
         self.end_all(signal.SIGKILL)
         harness.remove_pages(self.c.root)

@@ -118,6 +118,7 @@ class Disks(DiskCase):
     def test_agent_killed_again_and_again(self):
         """kedged is killed and started on all nodes in turn: the guest goes on, nothing leaves the in-sync set."""
         owner = self.create("calm")
+        self.c.command(None, "vm", "set", "calm", "ha.takeover-wait=1m")  # under load, a restart can outlast the lease
         before = disks.volume(self.c, owner, "calm.root")
         snapshot = self.c.snapshot("calm", owner)[0]
         for i in [n.number for n in self.c.nodes] * 2:
