@@ -342,13 +342,11 @@ static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
 	open_at(FEATURE_MERGED_STOPS);
 	while (now < FIRST + DAYS * DAY) {
 		struct model *m = &models[draw(VMS)];
-		struct guest_record guest;
 
 		now += (1 + draw(60000)) * SEC;
 		outages[draw(ARRAY_LEN(outages))](m);
-		guest = guest_of(m);
-		assert_string_equal(guest.vm, m->name);
-		assert_int_equal(guest.open + guest.deleted, 0);
+		assert_string_equal(guest_of(m).vm, m->name);
+		assert_int_equal(guest_of(m).open + guest_of(m).deleted, 0);
 	}
 	compare_totals();
 }
@@ -480,9 +478,9 @@ static void count_new_records(struct model *m)
 	assert_int_equal(guest_of(m).open, open);
 }
 
-static void records_never_overlap_and_add_up(void **state KEDGE_UNUSED)
+static void records_never_overlap_and_add_up(void **state)
 {
-	open_at(FEATURE_MERGED_STOPS);
+	open_at(*state ? *(uint32_t *)*state : FEATURE_MERGED_STOPS);
 	while (pass() < FIRST + DAYS * DAY) {
 		struct model *m = &models[draw(VMS)];
 
@@ -585,10 +583,12 @@ static void deleted_vms_and_records_are_bounded(void **state KEDGE_UNUSED)
 
 int main(void)
 {
+	uint32_t level = FEATURE_INTERRUPTIONS;
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(totals_are_the_true_outages, tear_down),
 		cmocka_unit_test_teardown(marks_move_time_and_lose_none, tear_down),
 		cmocka_unit_test_teardown(records_never_overlap_and_add_up, tear_down),
+		{"records_add_up_at_the_first_level", records_never_overlap_and_add_up, NULL, tear_down, &level},
 		cmocka_unit_test_teardown(nothing_is_stored_below_the_level, tear_down),
 		cmocka_unit_test_teardown(a_reused_name_inherits_nothing, tear_down),
 		cmocka_unit_test_teardown(a_wrong_clock_lengthens_nothing, tear_down),
