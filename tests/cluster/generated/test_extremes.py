@@ -272,6 +272,8 @@ class Site:
             result = self.call(method["name"], **params)
         if isinstance(result, dict) and "stream" in result:
             self.stream = result["stream"]
+        if result and method["name"] == "vm.rename" and not params.get("dry_run"):  # later methods need the long name
+            self.must("vm.rename", name=params["to"], to=params["name"])
 
     def settle(self):
         """Jobs get a moment, and the points that they take serve the following methods."""
