@@ -22,8 +22,11 @@ class Readers(Case):
             listener.listen()
             export = Operation(self.repository, "export", listener=listener, point=point, cache="reader")
             self.addCleanup(export.process.kill)
-            wait_for(lambda: export.seen["ready"], "the export starts")
-        return export
+            wait_for(lambda: export.is_done() or export.seen["ready"], "the export starts")
+        if export.seen["ready"]:
+            return export
+        export.wait("retry")  # a collection has rewritten the index meanwhile
+        return self.begin_reader(point)
 
     @staticmethod
     def end_reader(export: Operation) -> None:
