@@ -2,8 +2,9 @@
 cmake_minimum_required(VERSION 3.25)
 project(kedge VERSION 0.12.0 LANGUAGES C)
 
-set(CMAKE_C_STANDARD 11)
-set(CMAKE_C_EXTENSIONS ON) # GNU C11: cleanup attribute, getrandom, pidfd
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_C_STANDARD_REQUIRED ON)
+set(CMAKE_C_EXTENSIONS ON) # GNU C23: cleanup attribute, getrandom, pidfd
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 option(KEDGE_SANITIZE "comma-separated sanitizers (address,undefined or thread)" "")
 option(KEDGE_WERROR "treat warnings as errors; off for users, whose compiler may be newer" OFF)

@@ -10,7 +10,7 @@
 
 #define TELL_EVERY USEC_PER_SEC
 
-static void told_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
+static void told_cb(void *ctx, const struct reply *)
 {
 	((struct agent *)ctx)->is_telling_address = false;
 }

@@ -14,7 +14,7 @@ static void check_cb(uv_work_t *work)
 	agent->address_check.is_leased = net_address_is_leased(agent->config.listen);
 }
 
-static void checked_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void checked_cb(uv_work_t *work, int)
 {
 	struct address_check *c = CONTAINER_OF(work, struct address_check, work);
 

@@ -152,7 +152,7 @@ void agent_open_handles(struct agent *agent, uv_check_cb turn);
 /* ---- consensus.c: the Raft log ---- */
 
 /* Check and open the log, and start Raft unless the node is quarantined. */
-int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int agent_open_consensus(struct agent *agent, struct err *e);
 
 /* ---- iteration.c: the CPU time of one iteration of the core loop ---- */
 
@@ -169,7 +169,7 @@ void iteration_end(struct agent *agent);
 /* ---- crashes.c: kedged crashes repeatedly (docs/internals/state.md) ---- */
 
 /* Before the state is opened. */
-int crashes_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int crashes_open(struct agent *agent, struct err *e);
 /* It has just crashed repeatedly, and stays out of Raft for a while; perhaps even without its state. */
 bool crashes_halt(const struct agent *agent);
 bool crashes_avoid_state(const struct agent *agent);
@@ -185,7 +185,7 @@ int crashes_skip(void *ctx, uint64_t index, bool force, bool dry_run, struct err
 /* ---- pki.c: certificates and CA keys ---- */
 
 /* Before anything that uses a certificate or the CA key. */
-int agent_open_pki(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int agent_open_pki(struct agent *agent, struct err *e);
 /* When everything else is open, before the loop runs. */
 void agent_attach_pki(struct agent *agent);
 
@@ -199,7 +199,7 @@ bool witness_read_hello(const struct agent *agent, node_id_t from, const uint8_t
 /* ---- rooms.c: the parts, and what they ask of each other ---- */
 
 /* Node, guests, volumes and images, which need the net. */
-int rooms_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int rooms_open(struct agent *agent, struct err *e);
 
 /* ---- vm_waits.c ---- */
 
@@ -209,7 +209,7 @@ void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *report)
 /* ---- service_loop.c, service_port.c, service_status.c: the service loop, as the core sees it ---- */
 
 /* After rooms_open(). */
-int service_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int service_open(struct agent *agent, struct err *e);
 /* Start its thread, after agent_open_handles(). */
 void service_start(struct agent *agent);
 /* At the end of each loop iteration. */
@@ -238,17 +238,17 @@ void vitals_step(struct agent *agent);
 /* As struct node_env has it; @ctx is the agent. */
 void started_save(void *ctx, uint64_t seq);
 /* Tell the node what the file says. */
-int started_load(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int started_load(struct agent *agent, struct err *e);
 
 /* ---- port.c: the listener, the links to the other nodes ---- */
 
 /* Make agent->net; it listens later. */
-int port_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int port_open(struct agent *agent, struct err *e);
 /* The same with other callbacks. Those for greetings and refusals are filled in. */
-int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e);
 /* Create another struct net with this node's identity. @is_local: it has the control socket. */
-int port_new_net(const struct agent *agent, uv_loop_t *loop, const struct net_callbacks *cb, bool is_local,
-		 struct net **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int port_new_net(const struct agent *agent, uv_loop_t *loop, const struct net_callbacks *cb,
+			       bool is_local, struct net **ret, struct err *e);
 /* Log that somebody at @from was refused @what, unless that was just said of others there. */
 void port_refused(struct agent *agent, const char *from, const char *what);
 /* Once per turn: links follow the members in the store. */
@@ -281,11 +281,11 @@ void out_end_guests(struct agent *agent);
 /* ---- self.c: has this node forgotten something? (docs/internals/members.md) ---- */
 
 /* Name this start, before anything else is read or sent. */
-int self_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int self_open(struct agent *agent, struct err *e);
 /* M15: before consensus_open(). */
-int self_check_log(struct agent *agent, const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int self_check_log(struct agent *agent, const struct consensus_config *config, struct err *e);
 /* Between consensus_open() and consensus_start(). */
-int self_open_log(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int self_open_log(struct agent *agent, struct err *e);
 /* When everything has ended. */
 void self_close(struct agent *agent);
 /* Once per turn. */
@@ -334,9 +334,9 @@ bool address_hint(struct agent *agent, node_id_t node, const char *address);
 
 /* Of what is called @file there. */
 void folder_path(const struct agent *agent, const char *file, char ret[PATH_BYTES_MAX + 32]);
-int folder_make(const struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int folder_make(const struct agent *agent, struct err *e);
 /* -EWOULDBLOCK: it has another agent. */
-int folder_lock(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int folder_lock(struct agent *agent, struct err *e);
 /* L18: agent and guard may both have died, and the start may fail by its configuration (@path), a full disk, a damaged
  * state. So its guests are cared for first, for which the folder is enough. What fails here is told when it is tried
  * again. Afterwards @agent may have a guard. */

@@ -36,10 +36,10 @@ struct config {
 
 /* [any] Read and check @path. Every mistake is refused in one line with the file, the line and what is allowed.
  * -EINVAL, or the errno of reading the file. */
-int config_load(const char *path, struct config *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int config_load(const char *path, struct config *ret, struct err *e);
 
 /* [any] The node's folder, where @path lies: all that guests need so that they are watched (L18). */
-int config_folder(const char *path, char ret[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int config_folder(const char *path, char ret[PATH_BYTES_MAX], struct err *e);
 
 struct config_key {
 	const char *section;

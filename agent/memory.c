@@ -15,7 +15,7 @@
 #define GAP_BLOCK_BYTES   (MMAP_FROM_BYTES / 2)
 #define GAP_BLOCKS        24 /* a password hash needs 19 MiB, and must not fit: it would stay until the next trim */
 
-_Static_assert(sizeof(struct vm_spec) < MMAP_FROM_BYTES, "a definition is not mapped and unmapped for each use");
+static_assert(sizeof(struct vm_spec) < MMAP_FROM_BYTES, "a definition is not mapped and unmapped for each use");
 
 /* glibc raises both thresholds after a large block is freed, and malloc_trim() leaves the end of a thread's arena
  * alone. A single arena would avoid that too, but the core loop would share its lock with all other threads. */

@@ -31,7 +31,7 @@ static void look_up(uv_work_t *work)
 		l->links[i].mac = lan_next_hop(&l->links[i].own, &l->links[i].peer);
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct lookup *l = CONTAINER_OF(work, struct lookup, work);
 

@@ -9,8 +9,8 @@
 #define RAFT_LOG_WATERMARK "log-watermark"
 
 /* Check the log before it is opened, and quarantine @self if it is damaged. */
-int raft_log_check(struct agent *agent, const struct consensus_config *config, struct self *self, struct integrity *ret,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int raft_log_check(struct agent *agent, const struct consensus_config *config, struct self *self,
+				 struct integrity *ret, struct err *e);
 
 /* Remove the log and the state: a new server starts empty. */
 void raft_log_remove(const struct agent *agent);

@@ -17,12 +17,12 @@
 
 /* ---- on the service thread ---- */
 
-static void timer_cb(uv_timer_t *timer KEDGE_UNUSED)
+static void timer_cb(uv_timer_t *)
 {
 	/* The iteration itself is check_cb(). */
 }
 
-static void net_closed_cb(void *ctx KEDGE_UNUSED)
+static void net_closed_cb(void *)
 {
 	/* The loop ends when nothing else is left. */
 }
@@ -87,7 +87,7 @@ static void *thread_cb(void *arg)
 
 /* ---- opening ---- */
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return clock_boottime();
 }

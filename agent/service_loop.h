@@ -47,7 +47,7 @@ void service_adopt_cb(void *service, const struct buf *status);
 void service_open_api(struct service *s);
 
 /* service_port.c */
-int service_open_port(struct service *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int service_open_port(struct service *s, struct err *e);
 /* Update s->active_at and s->resumed_at. */
 void service_note_time(struct service *s);
 void service_port_step(struct service *s);

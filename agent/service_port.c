@@ -59,7 +59,7 @@ static void relay_cb(void *api, node_id_t to, const void *p, size_t n)
 	bridge_post(s->api.core->bridge, BRIDGE_CORE, send_cb, &frame, sizeof frame, (struct message_bin){p, n});
 }
 
-static void link_down_cb(void *api, const void *head, struct message_bin body KEDGE_UNUSED)
+static void link_down_cb(void *api, const void *head, struct message_bin)
 {
 	node_id_t node = *(const node_id_t *)head;
 

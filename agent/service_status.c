@@ -69,7 +69,7 @@ static void copy_ca_cb(void *core, void *copy)
 	memcpy(to->id, from->id, sizeof to->id);
 }
 
-static void ca_changed_cb(void *api, const void *head KEDGE_UNUSED, struct message_bin body KEDGE_UNUSED)
+static void ca_changed_cb(void *api, const void *, struct message_bin)
 {
 	struct service *s = ((struct api *)api)->ctx;
 	char old[sizeof s->ca.id];
@@ -95,7 +95,7 @@ struct peer_query {
 	bool was_heard;
 };
 
-static void query_peer_cb(void *core KEDGE_UNUSED, void *arg)
+static void query_peer_cb(void *, void *arg)
 {
 	struct peer_query *q = arg;
 	const char *problem = self_peer_problem(q->service->agent, q->node);
@@ -145,7 +145,7 @@ static int can_convert_cb(void *ctx, struct err *e)
 	return agent_storage_can_convert(((struct service *)ctx)->agent, e);
 }
 
-static void again_cb(void *core KEDGE_UNUSED, void *agent)
+static void again_cb(void *, void *agent)
 {
 	agent_again(agent);
 }

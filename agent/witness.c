@@ -52,7 +52,7 @@ static usec_t wall_cb(void *ctx)
 
 static void send_cb(void *ctx, node_id_t to, const void *p, size_t n)
 {
-	(void)!net_peer_send(((struct agent *)ctx)->net, to, p, n); /* lease frames may be lost */
+	(void)net_peer_send(((struct agent *)ctx)->net, to, p, n); /* lease frames may be lost */
 }
 
 static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
@@ -149,7 +149,7 @@ static void answer(struct agent *agent, struct net_conn *conn, const struct msgp
 		ctl_pack_error(&response, msgid, PROTO_E_CONFLICT,
 			       "this machine is a witness and has no cluster state; run the command on a node");
 	}
-	(void)!net_conn_send(conn, response.data, response.len); /* the client notices the close */
+	(void)net_conn_send(conn, response.data, response.len); /* the client notices the close */
 	buf_free(&response);
 }
 

@@ -8,7 +8,7 @@
 /* Write 2 * @n lower-case digits and a terminator. */
 void hex_encode(const void *p, size_t n, char *ret);
 /* False unless @text is exactly 2 * @n lower-case digits. */
-bool hex_decode(const char *text, size_t n, uint8_t *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool hex_decode(const char *text, size_t n, uint8_t *ret);
 /* The value of a lower-case digit, or -1. */
 int hex_digit(char c);
 
@@ -19,7 +19,7 @@ void base64_encode(const void *p, size_t n, char *ret);
 /* Append them. A terminator follows the content of @ret. */
 void base64_append(const void *p, size_t n, struct buf *ret);
 /* Append the bytes. Padding is required, and white space is invalid. */
-bool base64_decode(const char *text, size_t length, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool base64_decode(const char *text, size_t length, struct buf *ret);
 
 #define PERCENT_COMPONENT "-._~"
 #define PERCENT_PATH      "/-._"

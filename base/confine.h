@@ -20,10 +20,10 @@ struct confinement {
 };
 
 /* Leave root permanently, and forbid new privileges, tracing and core dumps. Every error is -EPERM. */
-int confine(const struct confinement *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int confine(const struct confinement *c, struct err *e);
 
 /* Only switch from root to @uid and @gid, without supplementary groups. 0 or a negative errno. */
-int confine_user(uid_t uid, gid_t gid) KEDGE_MUST_CHECK;
+[[nodiscard]] int confine_user(uid_t uid, gid_t gid);
 
 /* Yield to kedged and to guests. @memory_bytes limits each process. A value of 0 changes nothing. */
 void confine_resources(int oom_score, int niceness, size_t memory_bytes);

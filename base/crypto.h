@@ -50,14 +50,14 @@ void crypto_seal(const uint8_t key[CRYPTO_KEY_BYTES], const void *nonce, const v
 		 const void *p, size_t n, uint8_t *ret);
 
 /* @p has @n bytes and the tag. False: wrong key, or damage; the @n bytes of @ret are then zero. */
-bool crypto_unseal(const uint8_t key[CRYPTO_KEY_BYTES], const void *nonce, const void *aad, size_t aad_bytes,
-		   const void *p, size_t n, uint8_t *ret) __attribute__((warn_unused_result));
+[[nodiscard]] bool crypto_unseal(const uint8_t key[CRYPTO_KEY_BYTES], const void *nonce, const void *aad,
+				 size_t aad_bytes, const void *p, size_t n, uint8_t *ret);
 
 /* X25519 (RFC 7748). @ret may be @secret. */
 void crypto_x25519_public(const uint8_t secret[CRYPTO_KEY_BYTES], uint8_t ret[CRYPTO_KEY_BYTES]);
 
 /* False: @point has a low order. */
-bool crypto_x25519(const uint8_t secret[CRYPTO_KEY_BYTES], const uint8_t point[CRYPTO_KEY_BYTES],
-		   uint8_t ret[CRYPTO_KEY_BYTES]) __attribute__((warn_unused_result));
+[[nodiscard]] bool crypto_x25519(const uint8_t secret[CRYPTO_KEY_BYTES], const uint8_t point[CRYPTO_KEY_BYTES],
+				 uint8_t ret[CRYPTO_KEY_BYTES]);
 
 #endif

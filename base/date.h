@@ -17,7 +17,7 @@ size_t date_format(usec_t wall, const char *format, char *ret, size_t size);
 usec_t date_parse(const char *text, const char *format);
 
 /* Accepts a fraction and an offset, as other programs write them. Times before 1970 become 0. */
-bool date_parse_rfc3339(const char *text, usec_t *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool date_parse_rfc3339(const char *text, usec_t *ret);
 
 #define SPAN_TEXT_BYTES 48
 /* Such as "7.0 s" or "2 h 5 min". Returns @ret. */

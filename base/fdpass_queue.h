@@ -15,10 +15,10 @@ struct fdpass_queue {
 
 /* [any] Send @n bytes of @p on @sock, behind those that wait, now or by a later flush. -ENOBUFS: more than @bytes_max
  * would wait. Or a negative errno of fdpass_send() that is the connection's end. */
-int fdpass_queue_send(struct fdpass_queue *q, int sock, const void *p, size_t n, size_t bytes_max) KEDGE_MUST_CHECK;
+[[nodiscard]] int fdpass_queue_send(struct fdpass_queue *q, int sock, const void *p, size_t n, size_t bytes_max);
 
 /* [any] Send what waits. 0: nothing waits any more. -EAGAIN: something does. Or the connection's end. */
-int fdpass_queue_flush(struct fdpass_queue *q, int sock) KEDGE_MUST_CHECK;
+[[nodiscard]] int fdpass_queue_flush(struct fdpass_queue *q, int sock);
 
 /* [any] Forget what waits. */
 void fdpass_queue_clear(struct fdpass_queue *q);

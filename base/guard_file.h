@@ -11,12 +11,12 @@
 
 /* [any] The page of the node with the folder @run, as a descriptor. -ENOENT: there is none of this boot and of this
  * very folder (L19). */
-int guard_file_find(const char *run) KEDGE_MUST_CHECK;
+[[nodiscard]] int guard_file_find(const char *run);
 
 /* [any] A new, empty page in place of what is there, as a descriptor. Pages of folders that are gone are removed. */
 int guard_file_make(const char *run);
 
 /* [any] Map @fd, which stays the caller's, and make it as large as this release's page. NULL: it is no page. */
-struct guard_page *guard_file_map(int fd) KEDGE_MUST_CHECK;
+[[nodiscard]] struct guard_page *guard_file_map(int fd);
 
 #endif

@@ -27,20 +27,20 @@ struct helper {
 };
 
 /* [any] The path of @file relative to this program's directory. */
-int helper_path(const char *file, char ret[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int helper_path(const char *file, char ret[PATH_BYTES_MAX], struct err *e);
 
 /* [any] The same if @file exists, as in a build directory; otherwise for @installed. -ENOENT: neither exists. */
-int helper_find(const char *file, const char *installed, char ret[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int helper_find(const char *file, const char *installed, char ret[PATH_BYTES_MAX], struct err *e);
 
 /* [any] Every error is -EAGAIN. */
-int helper_start(const struct helper_spec *spec, struct helper *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int helper_start(const struct helper_spec *spec, struct helper *ret, struct err *e);
 
 /* [worker] Send all of a request or response. 0 or a negative errno. */
 int helper_send(int socket, const void *p, size_t n);
 
 /* [worker] Wait until one of @fds is ready. -ETIME at @deadline, in clock_boottime(). -ECANCELED once @cancel, which
  * may be NULL, is true. */
-int helper_poll(struct pollfd *fds, size_t n, usec_t deadline, const _Atomic bool *cancel) KEDGE_MUST_CHECK;
+[[nodiscard]] int helper_poll(struct pollfd *fds, size_t n, usec_t deadline, const _Atomic bool *cancel);
 
 /* [any] Signal a helper and its children. @pid may be 0. */
 void helper_signal(pid_t pid, int number);

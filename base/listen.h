@@ -7,6 +7,6 @@
 
 /* [any] Replace @path by a socket of @type, as for socket(2). It never has more permissions than @mode, whatever the
  * umask is. Returns its descriptor, close-on-exec, or a negative errno. */
-int listen_unix(const char *path, int type, unsigned mode, int backlog, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int listen_unix(const char *path, int type, unsigned mode, int backlog, struct err *e);
 
 #endif

@@ -8,17 +8,17 @@
 #include "base/types.h"
 
 /* [any] A descriptor for @pid, whoever that is: -ESRCH when there is no such process. */
-int process_open(int32_t pid) KEDGE_MUST_CHECK;
+[[nodiscard]] int process_open(int32_t pid);
 
 /* [any] The same if it began at @start_time (process_start_time()); -ESRCH when it is another one, or has ended. */
-int process_open_same(int32_t pid, uint64_t start_time) KEDGE_MUST_CHECK;
+[[nodiscard]] int process_open_same(int32_t pid, uint64_t start_time);
 
 /* [any] The same if it is a QEMU that runs the guest @vm (NULL: any) and has something below the folder @path, which
  * ends with a slash, in its command line (NULL: not asked). */
-int process_open_guest(int32_t pid, const char *vm, const char *path) KEDGE_MUST_CHECK;
+[[nodiscard]] int process_open_guest(int32_t pid, const char *vm, const char *path);
 
 /* [any] The same if it is @program, which is the last part of its path. */
-int process_open_program(int32_t pid, const char *program) KEDGE_MUST_CHECK;
+[[nodiscard]] int process_open_program(int32_t pid, const char *program);
 
 /* [any] Send @number. 0 or a negative errno. */
 int process_signal(int pidfd, int number);

@@ -60,7 +60,7 @@ static bool arrange_fds(const struct spawn *s)
 }
 
 /* Not inlined, so that it leaves the parent's stack frame alone. */
-static __attribute__((noinline)) _Noreturn void become(const struct spawn *s, pid_t parent, _Atomic int *ret_errno)
+[[noreturn]] static __attribute__((noinline)) void become(const struct spawn *s, pid_t parent, _Atomic int *ret_errno)
 {
 	if (s->has_own_session)
 		(void)setsid();

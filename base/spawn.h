@@ -22,15 +22,15 @@ struct spawn {
 };
 
 /* [any] Returns once the program runs: its process ID, or a negative errno. It starts with no signal blocked. */
-pid_t spawn_start(const struct spawn *s) KEDGE_MUST_CHECK;
+[[nodiscard]] pid_t spawn_start(const struct spawn *s);
 
 /* [any] Start a program that init reaps. This does not wait for the disk, so it misses a failure to execute. */
-int spawn_orphan(const struct spawn *s) KEDGE_MUST_CHECK;
+[[nodiscard]] int spawn_orphan(const struct spawn *s);
 
 /* [worker] Reap @pid. Returns its exit status, or -ECHILD if a signal ended it. */
 int spawn_wait(pid_t pid);
 
 /* [worker] Start a program and reap it, with the results of both. */
-int spawn_run(const struct spawn *s) KEDGE_MUST_CHECK;
+[[nodiscard]] int spawn_run(const struct spawn *s);
 
 #endif

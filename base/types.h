@@ -14,9 +14,7 @@ typedef uint64_t usec_t; /* microseconds; CLOCK_BOOTTIME unless the name says wa
 
 typedef uint32_t node_id_t; /* stable number of a node in its cluster, from 1; 0 is "none" */
 
-#define KEDGE_MUST_CHECK   __attribute__((warn_unused_result))
 #define KEDGE_PRINTF(f, a) __attribute__((format(printf, f, a)))
-#define KEDGE_UNUSED       __attribute__((unused))
 
 #define ARRAY_LEN(a)                    (sizeof(a) / sizeof((a)[0]))
 #define CONTAINER_OF(ptr, type, member) ((type *)((char *)(ptr)-offsetof(type, member)))

@@ -34,7 +34,7 @@ _Noreturn static void fail(const char *what, const char *why)
 	exit(1);
 }
 
-static void notify(void *ctx KEDGE_UNUSED)
+static void notify(void *)
 {
 }
 

@@ -130,8 +130,8 @@ int context_read(const char *path, struct rpc_target *t, struct err *e);
 #define CONTEXT_LOCAL "local"
 int context_store_find(const char *name, char ret[PATH_BYTES_MAX], struct err *e);
 void context_store_default(char ret[NAME_BYTES_MAX]);
-int context_store_save(const char *name, const struct buf *text, struct err *e) KEDGE_MUST_CHECK;
-int context_store_select(const char *name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int context_store_save(const char *name, const struct buf *text, struct err *e);
+[[nodiscard]] int context_store_select(const char *name, struct err *e);
 
 /* edit.c: append a resource's YAML to @ret; apply YAML whose paths are relative to the current directory. */
 int edit_fetch(struct args *args, const char *kind, const char *name, struct buf *ret, struct err *e);

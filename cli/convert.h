@@ -12,6 +12,6 @@ int command_export(const struct args *args, struct err *e);
 int command_support_bundle(const struct args *args, struct err *e);
 
 /* convert_image.c: like source_open(), but a local VMDK, VHDX, VHD or VDI is converted to qcow2. */
-int convert_source_open(const char *from, const char *sha256, struct source *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int convert_source_open(const char *from, const char *sha256, struct source *ret, struct err *e);
 
 #endif

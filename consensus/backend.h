@@ -9,7 +9,8 @@
 
 /* [loop] As consensus_open(), on @io, which must outlive the consensus object. Its send and start are replaced: the
  * messages travel by the callbacks. @closed(io) when it is no longer used. */
-int consensus_open_on(const struct consensus_config *config, const struct consensus_callbacks *cb, struct raft_io *io,
-		      void (*closed)(struct raft_io *io), struct consensus **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_open_on(const struct consensus_config *config, const struct consensus_callbacks *cb,
+				    struct raft_io *io, void (*closed)(struct raft_io *io), struct consensus **ret,
+				    struct err *e);
 
 #endif

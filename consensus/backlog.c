@@ -140,7 +140,7 @@ void consensus_begin(struct consensus *c)
 }
 
 /* [any] */
-static void commit_cb(struct consensus *c KEDGE_UNUSED, void *writer)
+static void commit_cb(struct consensus *, void *writer)
 {
 	store_commit(writer);
 }

@@ -89,20 +89,20 @@ struct consensus_view {
 typedef void (*consensus_done)(void *ctx, int status, const struct store_result *result);
 
 /* Open the log in config->dir. Nothing runs yet. Call integrity_check() first. */
-int consensus_open(const struct consensus_config *config, const struct consensus_callbacks *cb, struct consensus **ret,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_open(const struct consensus_config *config, const struct consensus_callbacks *cb,
+				 struct consensus **ret, struct err *e);
 
 /* Make this node the only voter of a new cluster. Before consensus_start(), on a pristine log only: -EEXIST else. */
-int consensus_bootstrap(struct consensus *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_bootstrap(struct consensus *c, struct err *e);
 
 /* M7: make this node the only voter, with the log that is here. Before consensus_start(), any number of times. */
-int consensus_found_anew(struct consensus *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_found_anew(struct consensus *c, struct err *e);
 
 /* Load the log, bring the store to it, take part. */
-int consensus_start(struct consensus *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_start(struct consensus *c, struct err *e);
 
 /* A frame with an id from PEER_RAFT_FIRST on came from @from. -EBADMSG: not one of ours (close the link). */
-int consensus_receive(struct consensus *c, node_id_t from, const uint8_t *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_receive(struct consensus *c, node_id_t from, const uint8_t *p, size_t n);
 
 /* The link to @node broke: what was being sent there in pieces is given up. */
 void consensus_link_down(struct consensus *c, node_id_t node);
@@ -117,13 +117,12 @@ void consensus_step(struct consensus *c);
 
 /* Log @entry (copied). Returns 0 and calls @done later, never from inside; or -EAGAIN: too much in flight,
  * PROTO_E_NO_LEADER: not the leader, and @done is not called. */
-int consensus_propose(struct consensus *c, const void *entry, size_t n, consensus_done done,
-		      void *ctx) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_propose(struct consensus *c, const void *entry, size_t n, consensus_done done, void *ctx);
 
 /* The same for an entry that was derived from a settled state. Through a proxy, it is logged only if that state is
  * still current (T3). */
-int consensus_propose_derived(struct consensus *c, const void *entry, size_t n, consensus_done done,
-			      void *ctx) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_propose_derived(struct consensus *c, const void *entry, size_t n, consensus_done done,
+					    void *ctx);
 
 /* Stands in for the log on another thread. It supports the view, consensus_is_idle() and proposals. */
 struct consensus_proxy {
@@ -141,7 +140,7 @@ struct consensus *consensus_new_proxy(const struct consensus_proxy *proxy);
 bool consensus_is_idle(const struct consensus *c);
 
 /* Log an entry of this term without content; @done(status 0) once it is applied (L5). Errors as above. */
-int consensus_barrier(struct consensus *c, consensus_done done, void *ctx) KEDGE_MUST_CHECK;
+[[nodiscard]] int consensus_barrier(struct consensus *c, consensus_done done, void *ctx);
 
 /* All zero before consensus_start() and after consensus_close(). */
 void consensus_view(struct consensus *c, struct consensus_view *ret);

@@ -42,7 +42,7 @@ static void transport_close(struct raft_uv_transport *t, raft_uv_transport_close
 }
 
 /* The loop's cached time, which libraft would use, does not advance during a sync. */
-static raft_time current_time(struct raft_io *io KEDGE_UNUSED)
+static raft_time current_time(struct raft_io *)
 {
 	return uv_hrtime() / 1000 / USEC_PER_MS;
 }

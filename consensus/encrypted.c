@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(BOX_OVERHEAD % 8 == 0, "libraft requires entries of a multiple of 8 bytes");
+static_assert(BOX_OVERHEAD % 8 == 0, "libraft requires entries of a multiple of 8 bytes");
 
 struct box {
 	uint64_t index, term;

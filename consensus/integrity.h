@@ -26,20 +26,20 @@ struct integrity {
 
 /* Discards a torn tail and unreadable metadata. @had_entries: an empty log is damage even without a watermark.
  * Fails only for causes other than damage, such as a full disk. */
-int integrity_check(const struct consensus_config *config, bool had_entries, struct integrity *ret,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int integrity_check(const struct consensus_config *config, bool had_entries, struct integrity *ret,
+				  struct err *e);
 
 /* After INTEGRITY_VOTE_LOST, and once the node is durably quarantined: write a new term. */
-int integrity_reset_term(const struct consensus_config *config, const struct integrity *found,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int integrity_reset_term(const struct consensus_config *config, const struct integrity *found,
+				       struct err *e);
 
 /* After INTEGRITY_ENTRIES_LOST: fill the emptied directory with a snapshot of the store, with this node as the only
  * voter. */
-int integrity_rebuild(const struct consensus_config *config, const struct integrity *found,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int integrity_rebuild(const struct consensus_config *config, const struct integrity *found,
+				    struct err *e);
 
 /* Encrypt the log with config->storage_key, and remove its plaintext files. Repeat the call after a failure or a crash,
  * before anything else uses the log. The verdict of integrity_check() does not change. */
-int integrity_encrypt_log(const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int integrity_encrypt_log(const struct consensus_config *config, struct err *e);
 
 #endif

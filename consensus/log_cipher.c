@@ -15,7 +15,7 @@
 #define MAGIC_BYTES (sizeof MAGIC - 1)
 #define OVERHEAD    (MAGIC_BYTES + STORAGE_AEAD_OVERHEAD)
 
-_Static_assert(OVERHEAD % 8 == 0, "libraft requires entries of a multiple of 8 bytes");
+static_assert(OVERHEAD % 8 == 0, "libraft requires entries of a multiple of 8 bytes");
 
 /* The authenticated data. raft_io does not tell the index of an entry, so that is 0. */
 struct position {
@@ -211,7 +211,7 @@ static void encrypt_cb(uv_work_t *work)
 }
 
 /* libraft's own put also waits for a worker before it orders itself with appends. */
-static void encrypted_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void encrypted_cb(uv_work_t *work, int)
 {
 	struct put *p = CONTAINER_OF(work, struct put, work);
 	struct raft_io *io = p->io;
@@ -258,7 +258,7 @@ static void decrypt_cb(uv_work_t *work)
 	g->status = RAFT_CORRUPT;
 }
 
-static void decrypted_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void decrypted_cb(uv_work_t *work, int)
 {
 	struct get *g = CONTAINER_OF(work, struct get, work);
 	struct raft_io *io = g->io;

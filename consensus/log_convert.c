@@ -87,8 +87,7 @@ static bool is_kept(const char *name)
 	       strncmp(name, DAMAGED, strlen(DAMAGED)) == 0;
 }
 
-static int remove_file(const struct consensus_config *config KEDGE_UNUSED, const char *dir, const char *name,
-		       struct err *e)
+static int remove_file(const struct consensus_config *, const char *dir, const char *name, struct err *e)
 {
 	return unlink(path_of(dir, name).text) < 0 ? failed(e, "remove", path_of(dir, name).text) : 0;
 }

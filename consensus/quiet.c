@@ -6,10 +6,10 @@
 #define SETTLE_MS    2000 /* after a change of the log, which may be one of the profile or the voters */
 #define HEARTBEAT_MS 2000
 
-_Static_assert(HEARTBEAT_MS + 3 * WAN_HEARTBEAT_MS < WAN_ELECTION_MS, "the witness would give up its leader");
-_Static_assert(WAN_HEARTBEAT_MS + WAN_RENEW_MS < WAN_G_MS, "a second round, with the witness, must fit into G");
-_Static_assert(2 * QUIET_RENEW / USEC_PER_MS + WAN_G_MS < WAN_SILENT_MS,
-	       "one lost request must not look like a failure");
+static_assert(HEARTBEAT_MS + 3 * WAN_HEARTBEAT_MS < WAN_ELECTION_MS, "the witness would give up its leader");
+static_assert(WAN_HEARTBEAT_MS + WAN_RENEW_MS < WAN_G_MS, "a second round, with the witness, must fit into G");
+static_assert(2 * QUIET_RENEW / USEC_PER_MS + WAN_G_MS < WAN_SILENT_MS,
+	      "one lost request must not look like a failure");
 
 /* The node of server @i if it is another voter and no witness; otherwise 0. */
 static node_id_t partner_at(const struct consensus *c, unsigned i)

@@ -185,6 +185,6 @@ void self_end_recovery(struct self *s);
 
 /* The content of the file. -EBADMSG: it is damaged. */
 void self_encode(const struct self *s, struct buf *ret);
-int self_decode(struct self *s, const uint8_t *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int self_decode(struct self *s, const uint8_t *p, size_t n);
 
 #endif

@@ -29,7 +29,7 @@ bool snapshot_precedes(const struct consensus *c, uint64_t index)
 }
 
 /* [worker] */
-static void fill_cb(struct consensus *c KEDGE_UNUSED, void *own)
+static void fill_cb(struct consensus *, void *own)
 {
 	const struct own_snapshot *o = own;
 

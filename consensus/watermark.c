@@ -126,7 +126,7 @@ static void sync_cb(uv_work_t *work)
 	w->sync_ms = (unsigned)((clock_boottime() - began) / USEC_PER_MS);
 }
 
-static void synced_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void synced_cb(uv_work_t *work, int)
 {
 	struct watermark_writer *w = work->data;
 
@@ -220,7 +220,7 @@ static void write_cb(uv_work_t *work)
 
 static void save_soon(struct watermark_writer *w);
 
-static void written_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void written_cb(uv_work_t *work, int)
 {
 	struct watermark_writer *w = work->data;
 
@@ -417,7 +417,7 @@ struct checksum {
 };
 
 /* [any] */
-static void checksum_cb(struct consensus *c KEDGE_UNUSED, void *checksum)
+static void checksum_cb(struct consensus *, void *checksum)
 {
 	struct checksum *sum = checksum;
 
@@ -443,7 +443,7 @@ struct put {
 	struct checksum sum;
 };
 
-static void put_summed_cb(struct consensus *c KEDGE_UNUSED, void *sum)
+static void put_summed_cb(struct consensus *, void *sum)
 {
 	struct put *p = CONTAINER_OF(sum, struct put, sum);
 	struct watermark_writer *w = p->end.writer;
@@ -495,7 +495,7 @@ struct get {
 };
 
 /* A snapshot that was damaged since the start must not spread to a follower. The next start detects the damage. */
-static void get_summed_cb(struct consensus *c KEDGE_UNUSED, void *sum)
+static void get_summed_cb(struct consensus *, void *sum)
 {
 	struct get *g = CONTAINER_OF(sum, struct get, sum);
 	struct watermark_writer *w = g->writer;

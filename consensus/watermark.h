@@ -61,22 +61,22 @@ struct log_session {
 };
 
 /* disk.c: set up @d on config->dir, without reading it. */
-int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *config, struct err *e);
 void disk_release(struct disk *d);
 
 /* log_cipher.c: wrap d->io so that its files are encrypted. */
 void log_cipher_attach(struct disk *d, uv_loop_t *loop, const uint8_t *storage_key);
 
 /* integrity.c. Loading discards a torn tail. -EUCLEAN: the log is damaged, and s->disk.io.errmsg says how. */
-int log_session_open(struct log_session *s, const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
-int log_session_load(struct log_session *s, const struct consensus_config *config, struct log_content *ret,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int log_session_open(struct log_session *s, const struct consensus_config *config, struct err *e);
+[[nodiscard]] int log_session_load(struct log_session *s, const struct consensus_config *config,
+				   struct log_content *ret, struct err *e);
 void log_session_close(struct log_session *s);
 void log_content_free(struct log_content *log);
 
 /* All zero if @path is missing or damaged. */
 struct watermark watermark_read(const char *path);
-int watermark_write(const char *path, const struct watermark *mark, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int watermark_write(const char *path, const struct watermark *mark, struct err *e);
 struct watermark watermark_of(uint64_t server, const struct log_content *log);
 struct watermark_record watermark_encode(const struct watermark *mark);
 uint32_t watermark_snapshot_crc(const struct raft_snapshot *snapshot);

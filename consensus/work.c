@@ -69,7 +69,7 @@ void work_collect(struct consensus *c)
 	}
 }
 
-static void free_cb(struct consensus *c KEDGE_UNUSED, void *p)
+static void free_cb(struct consensus *, void *p)
 {
 	free(p);
 }

@@ -22,7 +22,7 @@
 #define EHCI_FUNCTION  7
 #define NATIVE_HOTPLUG "ICH9-LPC.acpi-pci-hotplug-with-bridge-support=off"
 
-_Static_assert(SATA_SLOT + (VM_DISKS_MAX + VM_CDROMS_MAX - 1) / VM_SATA_PORTS <= SCSI_SLOT, "the controllers fit");
+static_assert(SATA_SLOT + (VM_DISKS_MAX + VM_CDROMS_MAX - 1) / VM_SATA_PORTS <= SCSI_SLOT, "the controllers fit");
 
 const char *buses_of_disks(enum hypervisor_devices devices)
 {

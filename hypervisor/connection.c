@@ -50,16 +50,14 @@ static void watchdog_cb(virConnectPtr conn, virDomainPtr dom, int action, void *
 }
 
 /* [loop thread of libvirt] */
-static void device_removed_cb(virConnectPtr conn KEDGE_UNUSED, virDomainPtr dom, const char *alias, void *ctx)
+static void device_removed_cb(virConnectPtr, virDomainPtr dom, const char *alias, void *ctx)
 {
 	if (strncmp(alias, "net", strlen("net")) == 0)
 		tell(ctx, dom, HYPERVISOR_NIC_EJECTED);
 }
 
 /* [loop thread of libvirt] */
-static void migration_cb(virConnectPtr conn KEDGE_UNUSED, virDomainPtr dom, const char *event KEDGE_UNUSED,
-			 long long seconds KEDGE_UNUSED, unsigned micros KEDGE_UNUSED, const char *details KEDGE_UNUSED,
-			 void *ctx)
+static void migration_cb(virConnectPtr, virDomainPtr dom, const char *, long long, unsigned, const char *, void *ctx)
 {
 	tell(ctx, dom, HYPERVISOR_MIGRATION_CHANGED);
 }

@@ -10,6 +10,6 @@
 /* [any] Each CPU is {vendor, words}, with QEMU's properties `vendor` and `feature-words`. -ENOTSUP: @target lacks
  * something that a guest on @source may be using. Except from earlier releases, they also have address_bits, and
  * with KVM tsc_hz and scales_tsc. */
-int cpu_compare(const json_t *source, const json_t *target, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cpu_compare(const json_t *source, const json_t *target, struct err *e);
 
 #endif

@@ -120,7 +120,7 @@ static bool is_stopping(const struct hypervisor *h)
 	return h->stopping;
 }
 
-void hypervisor_probe(struct hypervisor *h, void *unused KEDGE_UNUSED)
+void hypervisor_probe(struct hypervisor *h, void *)
 {
 	struct hypervisor_event ev = {.kind = HYPERVISOR_READY, .code = -EAGAIN};
 	usec_t pause, factor = 0;

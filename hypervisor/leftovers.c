@@ -57,7 +57,7 @@ static bool is_left_socket(const struct hypervisor *h, const char *name, const s
 }
 
 /* No rehearsal has begun yet. */
-static bool is_of_rehearsal(const struct hypervisor *h KEDGE_UNUSED, const char *name, const struct stat *st)
+static bool is_of_rehearsal(const struct hypervisor *, const char *name, const struct stat *st)
 {
 	return S_ISREG(st->st_mode) && strncmp(name, HYPERVISOR_REHEARSAL, strlen(HYPERVISOR_REHEARSAL)) == 0;
 }
@@ -68,8 +68,7 @@ static bool is_left_seed(const struct hypervisor *h, const char *name, const str
 	return is_of_rehearsal(h, name, st) && strstr(name, ".cidata");
 }
 
-static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-		     struct FTW *at KEDGE_UNUSED)
+static int remove_cb(const char *path, const struct stat *, int, struct FTW *)
 {
 	return remove(path);
 }

@@ -6,6 +6,6 @@
 #include "hypervisor/hypervisor.h"
 
 /* [worker] Compare those of @vm with the checksums of their Debian packages. -EBADMSG: @e names one that differs. */
-int roms_verify(const struct hypervisor_vm *vm, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int roms_verify(const struct hypervisor_vm *vm, struct err *e);
 
 #endif

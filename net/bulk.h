@@ -13,8 +13,8 @@ struct net_bulk_identity;
 #define NET_BULK_FIRST_BYTES_MAX 16384u
 
 /* [worker] Read the three PEM files. -EACCES: the certificate is not a node's. -EINVAL: a file is unusable. */
-int net_bulk_identity_load(const char *ca, const char *cert, const char *key, struct net_bulk_identity **ret,
-			   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_bulk_identity_load(const char *ca, const char *cert, const char *key,
+					 struct net_bulk_identity **ret, struct err *e);
 
 /* [any] No handshake may be using it. NULL is allowed; returns NULL. */
 struct net_bulk_identity *net_bulk_identity_free(struct net_bulk_identity *id);
@@ -32,8 +32,7 @@ enum net_mss {
 /* [any] Begin to connect to @address from the host of @listen, both "HOST:PORT": a non-blocking socket, which becomes
  * writable once that is over (SO_ERROR).
  * -EINVAL: an address makes no sense. Or what the socket says. */
-int net_bulk_dial(const char *address, const char *listen, enum net_mss mss, int *ret_fd,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_bulk_dial(const char *address, const char *listen, enum net_mss mss, int *ret_fd, struct err *e);
 
 /* [any] Does the connection @fd come from the host of @address, "HOST:PORT"? */
 bool net_bulk_is_from(int fd, const char *address);
@@ -56,7 +55,7 @@ struct net_bulk_handshake {
  * -ETIMEDOUT. -ECONNRESET: the peer closed. -EPROTO: TLS says no (a wrong CA, no certificate, another protocol).
  * -EACCES: the peer is no node of this cluster, or not the expected one. -EMSGSIZE: the probe was lost. Or what the
  * socket says. */
-int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_handshake *h, struct bulk_handover *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_handshake *h,
+				     struct bulk_handover *ret, struct err *e);
 
 #endif

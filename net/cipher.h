@@ -12,14 +12,14 @@ struct net_cipher {
 };
 
 /* [any] Derive the key from the CA's private key in PEM form. -EINVAL: it is not a key. */
-int net_cipher_init(const struct buf *ca_key, struct net_cipher *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_cipher_init(const struct buf *ca_key, struct net_cipher *ret);
 
 /* [any] Write @n + NET_CIPHER_OVERHEAD bytes to @ret. @head is authenticated, but not written. */
 void net_cipher_encrypt(const struct net_cipher *c, const uint8_t *head, size_t head_n, const uint8_t *p, size_t n,
 			uint8_t *ret);
 
 /* [any] Write @n - NET_CIPHER_OVERHEAD bytes to @ret. -EBADMSG: the key, @head or the data differs. */
-int net_cipher_decrypt(const struct net_cipher *c, const uint8_t *head, size_t head_n, const uint8_t *p, size_t n,
-		       uint8_t *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_cipher_decrypt(const struct net_cipher *c, const uint8_t *head, size_t head_n, const uint8_t *p,
+				     size_t n, uint8_t *ret);
 
 #endif

@@ -197,13 +197,13 @@ void conn_session_data(struct session *s, const uint8_t *p, size_t n);
 void conn_session_closed(struct session *s);
 
 /* client.c: a listening socket, or a negative errno. */
-int net_listen_at(const char *address, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_listen_at(const char *address, struct err *e);
 
 /* locked.c: whether @received begins with the response of a locked node. */
 bool net_is_locked_alert(const struct buf *received);
 
 /* net.c */
-int net_parse_address(const char *address, struct sockaddr_storage *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_parse_address(const char *address, struct sockaddr_storage *ret, struct err *e);
 void net_try_free(struct net *net);
 
 /* [any] Packets of this TCP socket have at most @bytes of data: a VPN or a switch that loses larger ones without
@@ -212,6 +212,6 @@ void net_small_packets(int fd, int bytes);
 
 /* [worker] Send the padded ClientHello of @t, a client that has not begun its handshake. -EMSGSIZE: the path drops
  * segments of this socket's size. */
-int net_probe_path(struct tls *t, int fd, usec_t deadline, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_probe_path(struct tls *t, int fd, usec_t deadline, struct err *e);
 
 #endif

@@ -93,7 +93,7 @@ static void *look_up(void *ctx)
 {
 	struct net_lookup *lookup = ctx;
 
-	(void)!net_resolve(lookup->address, lookup->from, &lookup->ips, &lookup->error);
+	(void)net_resolve(lookup->address, lookup->from, &lookup->ips, &lookup->error);
 	let_go(lookup);
 	return NULL;
 }

@@ -22,7 +22,7 @@ struct net_route {
 bool net_address_is_name(const char *address);
 
 /* [worker] The IP addresses of a name that a socket bound to the IP:PORT @from can reach. -EHOSTUNREACH: none. */
-int net_resolve(const char *address, const char *from, struct net_ips *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_resolve(const char *address, const char *from, struct net_ips *ret, struct err *e);
 
 /* [loop] NULL: there is no link to @node, or the peer has dialled it. */
 const struct net_route *net_peer_route(const struct net *net, node_id_t node);
@@ -38,7 +38,7 @@ struct net_name {
 };
 
 /* [loop] The next IP:PORT to try for @address. -EAGAIN: ask again in a moment. -EHOSTUNREACH: see @name->problem. */
-int net_name_next(struct net_name *name, const char *address, const char *from, const char **ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_name_next(struct net_name *name, const char *address, const char *from, const char **ret);
 
 /* [loop] Does not wait for a lookup. */
 void net_name_clear(struct net_name *name);

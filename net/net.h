@@ -54,20 +54,20 @@ struct net_identity {
 };
 
 /* [worker] Make a P-256 CA for @cluster: PEM key and self-signed certificate, valid from 2020 on without an end. */
-int net_pki_make_ca(const char *cluster, struct buf *ret_key, struct buf *ret_cert, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_make_ca(const char *cluster, struct buf *ret_key, struct buf *ret_cert, struct err *e);
 
 /* [worker] Make a P-256 key and a PEM certificate request for CN @common_name. */
-int net_pki_make_request(const char *common_name, struct buf *ret_key, struct buf *ret_csr,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_make_request(const char *common_name, struct buf *ret_key, struct buf *ret_csr,
+				       struct err *e);
 
 /* [worker] Sign @csr_pem as CN @common_name, O @cluster (what the request itself names is ignored; its self-signature
  * is checked), for @days. */
-int net_pki_sign(const struct buf *ca_key, const struct buf *ca_cert, const struct buf *csr_pem,
-		 const char *common_name, const char *cluster, unsigned days, struct buf *ret_cert,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_sign(const struct buf *ca_key, const struct buf *ca_cert, const struct buf *csr_pem,
+			       const char *common_name, const char *cluster, unsigned days, struct buf *ret_cert,
+			       struct err *e);
 
 /* [any] SHA-256 of the certificate's DER form, as 64 hexadecimal digits and a zero. */
-int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e);
 
 /* Every web certificate that the cluster issues has this name. A client that asks for it gets that certificate, even if
  * the administrator has set another. */
@@ -82,27 +82,28 @@ struct net_web_subject {
 /* [worker] Keep the PEM @key and @cert if they are an HTTPS server's for @subject and valid for another 30 days. Else
  * replace them and return 1. The subject names no role, so the key is useless on every other protocol. With an empty
  * @ca_key the certificate is self-signed. */
-int net_pki_renew_web(const struct buf *ca_key, const struct buf *ca_cert, const struct net_web_subject *subject,
-		      struct buf *key, struct buf *cert, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_renew_web(const struct buf *ca_key, const struct buf *ca_cert,
+				    const struct net_web_subject *subject, struct buf *key, struct buf *cert,
+				    struct err *e);
 
 /* [any] When the first certificate in @cert_pem expires, on the wall clock. With @key_pem, also check that it is the
  * certificate's key. -EINVAL with the reason. */
-int net_pki_inspect(const struct buf *cert_pem, const struct buf *key_pem, usec_t *ret_expires,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_inspect(const struct buf *cert_pem, const struct buf *key_pem, usec_t *ret_expires,
+				  struct err *e);
 
 /* [any] Verify a DER certificate against the CA, which takes milliseconds. -EACCES: it is foreign, has expired or names
  * no role. */
-int net_pki_identify(const struct buf *ca_cert, const uint8_t *der, size_t n, struct net_identity *ret,
-		     usec_t *ret_expires) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_identify(const struct buf *ca_cert, const uint8_t *der, size_t n, struct net_identity *ret,
+				   usec_t *ret_expires);
 
 /* [worker] The number in this node's own certificate. The arguments are paths of PEM files. */
-int net_own_number(const char *ca, const char *cert, const char *key, uint32_t *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_own_number(const char *ca, const char *cert, const char *key, uint32_t *ret, struct err *e);
 
 /* [worker] Is the PEM file @cert a witness's certificate? It is not verified. */
 bool net_pki_is_witness(const char *cert);
 
 /* [any] Is @address "HOST:PORT" with a numeric host ([...] around IPv6) and a port? -EINVAL with the reason. */
-int net_address_check(const char *address, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_address_check(const char *address, struct err *e);
 
 /* [any] Does it mean all addresses of a machine, as 0.0.0.0:7443? One can listen there, and nobody finds anybody. */
 bool net_address_is_all(const char *address);
@@ -192,11 +193,11 @@ struct net_counters {
 };
 
 /* [loop] Load the certificates. Nothing is opened yet. */
-int net_new(struct uv_loop_s *loop, const struct net_config *config, const struct net_callbacks *cb, struct net **ret,
-	    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_new(struct uv_loop_s *loop, const struct net_config *config, const struct net_callbacks *cb,
+			  struct net **ret, struct err *e);
 
 /* [loop] Bind and listen (TCP, and the local socket, whose stale file is replaced). */
-int net_listen(struct net *net, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_listen(struct net *net, struct err *e);
 
 /* [loop] Serve the accepted socket @fd, from which @first has been read. */
 void net_adopt(struct net *front, int fd, const uint8_t *first, size_t n);
@@ -206,7 +207,7 @@ void net_set_links(struct net *front, const uint8_t *p, size_t n);
 
 /* [loop] Keep a link with @node at @address ("host:port"). Of a pair the lower id dials, with back-off; the higher one
  * does so too where no link comes (a firewall may let only it out). Calling it again with another address re-dials. */
-int net_peer_add(struct net *net, node_id_t node, const char *address, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_peer_add(struct net *net, node_id_t node, const char *address, struct err *e);
 
 /* [loop] It may be at @address as well: each is tried in turn. */
 void net_peer_hint(struct net *net, node_id_t node, const char *address);
@@ -222,7 +223,7 @@ void net_peer_remove(struct net *net, node_id_t node);
 
 /* [loop] Queue a copy of one frame of @n <= FRAME_BYTES_MAX bytes. FIFO per link.
  * -EAGAIN: the queue holds PEER_QUEUE_BYTES_MAX, drop or retry later. -ENOTCONN: no link. -EMSGSIZE: too big. */
-int net_peer_send(struct net *net, node_id_t node, const void *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_peer_send(struct net *net, node_id_t node, const void *p, size_t n);
 
 /* [loop] The bytes that wait for the link with @node, and so delay the next frame. */
 size_t net_peer_queued(const struct net *net, node_id_t node);
@@ -265,7 +266,7 @@ usec_t net_peer_round_trip(const struct net *net, node_id_t node);
 unsigned net_peer_level(const struct net *net, node_id_t node);
 
 /* [loop] Queue a copy of @n bytes. -EAGAIN above CTL_QUEUE_BYTES_MAX, -ENOTCONN when closing. */
-int net_conn_send(struct net_conn *conn, const void *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_conn_send(struct net_conn *conn, const void *p, size_t n);
 
 /* [loop] Send what is queued, then close; conn_closed() follows. Any number of calls. */
 void net_conn_close(struct net_conn *conn);
@@ -297,7 +298,7 @@ void net_close(struct net *net, void (*cb)(void *ctx), void *ctx);
 /* ---- a node that is locked, and therefore has no identity ---- */
 
 /* [any] A non-blocking listening socket, or a negative errno. */
-int net_locked_listen(const char *address, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_locked_listen(const char *address, struct err *e);
 
 /* [any] Refuse one waiting connection, without blocking. The client's handshake fails with -ENOKEY. */
 void net_locked_refuse(int listener);
@@ -307,41 +308,41 @@ void net_locked_refuse(int listener);
 struct net_client;
 
 /* [worker] Connect to the local control socket. */
-int net_client_local(const char *path, struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_local(const char *path, struct net_client **ret, struct err *e);
 
 /* [worker] Connect to @address by TLS with ALPN kedge-ctl/1, verifying the server against @ca_cert (paths of PEM files)
  * and that it is a node. Gives up @timeout after the call. */
-int net_client_tls(const char *address, const char *ca_cert, const char *cert, const char *key, usec_t timeout,
-		   struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_tls(const char *address, const char *ca_cert, const char *cert, const char *key,
+				 usec_t timeout, struct net_client **ret, struct err *e);
 
 /* [worker] The same for bulk data: with the largest enum net_mss that the path delivers, instead of NET_MSS_MIN. */
-int net_client_tls_bulk(const char *address, const char *ca_cert, const char *cert, const char *key, usec_t timeout,
-			struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_tls_bulk(const char *address, const char *ca_cert, const char *cert, const char *key,
+				      usec_t timeout, struct net_client **ret, struct err *e);
 
 /* [worker] The same as net_client_tls() for HTTP, verifying that the server is a kedge-web of this CA. */
-int net_client_https(const char *address, const char *ca_cert, const char *cert, const char *key, usec_t timeout,
-		     struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_https(const char *address, const char *ca_cert, const char *cert, const char *key,
+				   usec_t timeout, struct net_client **ret, struct err *e);
 
 /* [worker] The socket, for poll(). Bytes may be buffered until net_client_recv() has timed out. */
 int net_client_fd(const struct net_client *c);
 
 /* [worker] Connect to @address by TLS-PSK with ALPN kedge-join/1 as token @id. @bind_host: local address, or NULL. */
-int net_client_join(const char *address, const char *bind_host, const char *id, const uint8_t secret[32],
-		    usec_t timeout, struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_join(const char *address, const char *bind_host, const char *id, const uint8_t secret[32],
+				  usec_t timeout, struct net_client **ret, struct err *e);
 
 /* [worker] Listen at @address until boottime @deadline, for a relay that leads to a node which accepts the token. */
-int net_client_join_relayed(const char *address, const char *id, const uint8_t secret[32], usec_t deadline,
-			    struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_join_relayed(const char *address, const char *id, const uint8_t secret[32],
+					  usec_t deadline, struct net_client **ret, struct err *e);
 
 /* [worker] Connect to @first, then to @second, and copy bytes between them until one closes or @timeout has passed. */
-int net_client_relay(const char *first, const char *second, usec_t timeout, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_relay(const char *first, const char *second, usec_t timeout, struct err *e);
 
 /* [worker] Send all of @p. 0 or a negative errno. */
-int net_client_send(struct net_client *c, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_client_send(struct net_client *c, const void *p, size_t n, struct err *e);
 
 /* [worker] Wait until boottime @deadline for bytes; append them to @ret. Returns the count, 0 at the end of the stream,
  * -ETIMEDOUT, or another negative errno. */
-long net_client_recv(struct net_client *c, usec_t deadline, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] long net_client_recv(struct net_client *c, usec_t deadline, struct buf *ret, struct err *e);
 
 /* NULL is allowed; returns NULL. */
 struct net_client *net_client_close(struct net_client *c);

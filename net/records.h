@@ -30,6 +30,6 @@ extern const struct net_records kedge_records;
 void net_records_use(const struct net_records *records);
 
 /* [worker] The same with NET_RECORDS_MODULE from this program's directory. */
-int net_records_load(struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_records_load(struct err *e);
 
 #endif

@@ -77,20 +77,20 @@ struct tls {
 void tls_global_init(void);
 
 /* [worker] Read the three PEM files. */
-int tls_identity_load(struct tls_identity *id, const char *ca, const char *cert, const char *key,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_identity_load(struct tls_identity *id, const char *ca, const char *cert, const char *key,
+				    struct err *e);
 void tls_identity_free(struct tls_identity *id);
 
 /* [any] Who this end is. -EACCES when its own certificate names no role. */
-int tls_identity_self(const struct tls_identity *id, struct net_identity *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_identity_self(const struct tls_identity *id, struct net_identity *ret);
 
 /* [any] The same for any certificate, which the caller has verified. */
-int tls_certificate_identity(const mbedtls_x509_crt *cert, struct net_identity *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_certificate_identity(const mbedtls_x509_crt *cert, struct net_identity *ret);
 
 /* [any] One end of a session. @id is NULL for TLS_JOIN, whose client sets psk_id, psk and psk_known before; the server
  * sets them once it has seen the client's identity. @id must outlive @t. */
-int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct tls_identity *id,
-	     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct tls_identity *id,
+			   struct err *e);
 void tls_free(struct tls *t);
 
 /* [any] Make the ClientHello longer than a full-size segment, so that it probes the path (blocking_probe()). The
@@ -100,26 +100,26 @@ void tls_pad_hello(struct tls *t);
 
 /* [any] One at a time per session, and per identity. 0: done. -EAGAIN: more bytes are needed. Else it failed: what is
  * in out (an alert) is for the peer. */
-int tls_handshake(struct tls *t, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_handshake(struct tls *t, struct err *e);
 
 /* [any] Plain bytes: the count, -EAGAIN, 0 at the end, -EPROTO. */
-long tls_read(struct tls *t, uint8_t *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] long tls_read(struct tls *t, uint8_t *p, size_t n);
 
 /* [any] Encrypt all of @p into out. -EPROTO. */
-int tls_write(struct tls *t, const void *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_write(struct tls *t, const void *p, size_t n);
 void tls_close_notify(struct tls *t);
 
 /* [any] Who is at the other end, after the handshake. -EACCES when its certificate names no role. */
-int tls_peer_identity(const struct tls *t, struct net_identity *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_peer_identity(const struct tls *t, struct net_identity *ret);
 
 /* [any] The first @n bytes of the key block of a TLS_BULK session, after the handshake. -EPROTO. */
-int tls_key_block(const struct tls *t, uint8_t *ret, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_key_block(const struct tls *t, uint8_t *ret, size_t n);
 
 /* [any] mbedTLS's words for @code. */
 void tls_error(int code, char *ret, size_t size);
 
 /* [any] bulk.c: the keys of an AES-GCM session that has sent and read nothing since its handshake. -EPROTO. */
-int tls_export_keys(const struct tls *t, node_id_t peer, struct bulk_handover *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tls_export_keys(const struct tls *t, node_id_t peer, struct bulk_handover *ret, struct err *e);
 
 /* ---- the faster record layer (records.c) ---- */
 
@@ -136,21 +136,21 @@ void tls_records_free(struct tls *t);
 /* ---- whom to accept (trust.c) ---- */
 
 /* [any] Give @t its CA, its own certificate and the rule. Returns a code of mbedTLS. */
-int trust_configure(struct tls *t, struct tls_identity *id) KEDGE_MUST_CHECK;
+[[nodiscard]] int trust_configure(struct tls *t, struct tls_identity *id);
 
 /* [any] A verification callback that clears the flags of the dates that do not matter. */
 int trust_dates_cb(void *unused, mbedtls_x509_crt *cert, int depth, uint32_t *flags);
 
 /* [any] -EINVAL. */
-int trust_key_id(const mbedtls_pk_context *key, char ret[NET_KEY_ID_BYTES]) KEDGE_MUST_CHECK;
+[[nodiscard]] int trust_key_id(const mbedtls_pk_context *key, char ret[NET_KEY_ID_BYTES]);
 
 /* ---- reading what is sent in the clear (hello.c) ---- */
 
 /* [any] Which protocol does the ClientHello at @p ask for? -EAGAIN: more bytes are needed. -EBADMSG: no ClientHello.
  * -ENOPROTOOPT: none of ours. RFC 5246, 7.4.1.2; RFC 7301. */
-int hello_protocol(const uint8_t *p, size_t n, enum tls_protocol *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int hello_protocol(const uint8_t *p, size_t n, enum tls_protocol *ret);
 
 /* [any] The PSK identity in the ClientKeyExchange at @p. Errors as above. RFC 4279, section 2. */
-int hello_psk_identity(const uint8_t *p, size_t n, char *ret, size_t size) KEDGE_MUST_CHECK;
+[[nodiscard]] int hello_psk_identity(const uint8_t *p, size_t n, char *ret, size_t size);
 
 #endif

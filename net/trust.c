@@ -121,7 +121,7 @@ static int verify_cb(void *ctx, mbedtls_x509_crt *cert, int depth, uint32_t *fla
 	*flags = depth > 0 ? 0 : trust->flags_so_far;
 	if (depth > 0)
 		return 0;
-	(void)!tls_certificate_identity(cert, &id); /* one without a role is refused after the handshake */
+	(void)tls_certificate_identity(cert, &id); /* one without a role is refused after the handshake */
 	memcpy(id.proof.ca_id, trust->ca_id, NET_KEY_ID_BYTES);
 	standing = standing_of(&id);
 	if (standing == REFUSED)

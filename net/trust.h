@@ -46,21 +46,21 @@ bool net_trust_holds(const struct net_identity *id);
 
 /* [any] What the first certificate in @pem claims; nothing is verified. @ret has NET_ROLE_NONE if it names no role.
  * -EINVAL: there is none. */
-int net_pki_describe(const struct buf *pem, struct net_identity *ret, usec_t *ret_expires) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_describe(const struct buf *pem, struct net_identity *ret, usec_t *ret_expires);
 
 /* [any] The ID of the public key of the PEM private key @pem. -EINVAL. */
-int net_pki_key_id(const struct buf *pem, char ret[NET_KEY_ID_BYTES]) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_key_id(const struct buf *pem, char ret[NET_KEY_ID_BYTES]);
 
 /* [worker] Has @ca_cert signed @cert? Dates are ignored. */
 bool net_pki_is_issuer(const struct buf *ca_cert, const struct buf *cert);
 
 /* [worker] A new certificate for the key of @cert, valid for @days. -EINVAL unless its subject consists of exactly
  * @common_name and @cluster. */
-int net_pki_reissue(const struct buf *ca_key, const struct buf *cert, const char *common_name, const char *cluster,
-		    unsigned days, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_reissue(const struct buf *ca_key, const struct buf *cert, const char *common_name,
+				  const char *cluster, unsigned days, struct buf *ret, struct err *e);
 
 /* [worker] A cross-certificate: one for the key of the CA @ca_cert, signed by @signer_key. -EINVAL. */
-int net_pki_cross_sign(const struct buf *signer_key, const struct buf *ca_cert, const char *cluster, struct buf *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int net_pki_cross_sign(const struct buf *signer_key, const struct buf *ca_cert, const char *cluster,
+				     struct buf *ret, struct err *e);
 
 #endif

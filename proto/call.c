@@ -109,7 +109,7 @@ bool call_is_transient(int code)
 
 /* ---- calls inside kedged ---- */
 
-static void ignore_cb(void *ctx KEDGE_UNUSED, const struct reply *reply KEDGE_UNUSED)
+static void ignore_cb(void *, const struct reply *)
 {
 	/* A request without a callback would count as abandoned. */
 }

@@ -119,7 +119,7 @@ struct pending_call {
 void pending_call_start(struct pending_call *c, struct caller caller, const char *method, const struct arg *args);
 /* Read the response that has arrived, as often as needed. Returns 0 or a PROTO_E_*.
  * @ret_result is NULL on failure, and otherwise valid until @c is used again. */
-int pending_call_read(struct pending_call *c, const struct msgpack_object **ret_result, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pending_call_read(struct pending_call *c, const struct msgpack_object **ret_result, struct err *e);
 /* Free the response. While it waits, this is allowed only after the loop has ended. */
 void pending_call_forget(struct pending_call *c);
 

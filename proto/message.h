@@ -48,15 +48,14 @@ void message_encode(const struct message_type *t, const void *msg, struct buf *r
 
 /* [any] Read the message that @p starts with into @ret (zeroed first), and its length into @ret_used (may be NULL).
  * -EBADMSG: not a @t, a field of another type, or a string that does not fit. */
-int message_decode(const struct message_type *t, const uint8_t *p, size_t n, void *ret,
-		   size_t *ret_used) KEDGE_MUST_CHECK;
+[[nodiscard]] int message_decode(const struct message_type *t, const uint8_t *p, size_t n, void *ret, size_t *ret_used);
 
 /* [any] The same where nothing may be dropped (entries of the log). -EPROTONOSUPPORT: it has more fields than @t, so a
  * newer release wrote it. */
-int message_decode_whole(const struct message_type *t, const uint8_t *p, size_t n, void *ret,
-			 size_t *ret_used) KEDGE_MUST_CHECK;
+[[nodiscard]] int message_decode_whole(const struct message_type *t, const uint8_t *p, size_t n, void *ret,
+				       size_t *ret_used);
 
 /* [any] The id of the message that @p starts with. -EBADMSG when there is none. */
-int message_id(const uint8_t *p, size_t n, uint32_t *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int message_id(const uint8_t *p, size_t n, uint32_t *ret);
 
 #endif

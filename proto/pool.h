@@ -14,7 +14,7 @@
 #define POOL_DIRECTORY "pools"      /* in the data directory; it has a mount point for each pool */
 #define POOL_MARKER    "kedge-pool" /* at the root of a pool: its name and a line feed */
 
-enum pool_state {
+enum pool_state : uint32_t {
 	POOL_CHECKING, /* its first probe has not ended */
 	POOL_OK,
 	POOL_FAILING,      /* it has had many errors */
@@ -26,7 +26,7 @@ enum pool_state {
 /* A named pool, as its engine sees it. kedged adds @errors and POOL_FAILING before it passes this on. */
 struct engine_pool {
 	char name[NAME_BYTES_MAX];
-	uint32_t state;              /* enum pool_state */
+	enum pool_state state;
 	uint64_t total, free;        /* bytes */
 	uint64_t room;               /* bytes that volumes may take up in all */
 	uint32_t errors;             /* bad blocks and failed writes, if one is recent or the pool is failing */

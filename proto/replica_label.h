@@ -20,7 +20,7 @@ struct replica_label {
 	bool is_filling;
 };
 
-enum unused_content {
+enum unused_content : uint32_t {
 	UNUSED_REPLICA,
 	UNUSED_PARTIAL, /* a replica that was never complete */
 	UNUSED_DAMAGED, /* one without readable metadata */
@@ -31,7 +31,7 @@ enum unused_content {
 struct unused_files {
 	char pool[NAME_BYTES_MAX];
 	char id[NAME_BYTES_MAX]; /* its name, below `volumes` or `volumes/snapshots` */
-	uint32_t content;        /* enum unused_content */
+	enum unused_content content;
 	char replica[VOLUME_NAME_ID];
 	uint64_t size, allocated; /* bytes of `data` */
 	usec_t written;           /* its modification time */

@@ -17,7 +17,7 @@ struct unpack {
 
 /* [any] Look whether @p starts with one whole value nested at most UNPACK_DEPTH_MAX deep, and set @ret_used to its
  * length. -EAGAIN: more bytes are needed. -EBADMSG: never a value, whatever follows. Allocates nothing. */
-int unpack_scan(const uint8_t *p, size_t n, size_t *ret_used) KEDGE_MUST_CHECK;
+[[nodiscard]] int unpack_scan(const uint8_t *p, size_t n, size_t *ret_used);
 
 /* How far a value was looked at that comes in pieces. All zero before its first byte. */
 struct unpack_progress {
@@ -31,11 +31,11 @@ struct unpack_progress {
 /* [any] The same for a value of which more has come since the last call: what was looked at then is not looked at
  * again. @p may have moved. @progress is as at the beginning after 0. -EMSGSIZE: it has more than @values_max values.
  */
-int unpack_scan_on(struct unpack_progress *progress, const uint8_t *p, size_t n, size_t *ret_used) KEDGE_MUST_CHECK;
+[[nodiscard]] int unpack_scan_on(struct unpack_progress *progress, const uint8_t *p, size_t n, size_t *ret_used);
 
 /* [any] Read the one value that @p starts with. Strings point into @p. unpack_free() afterwards, also on failure.
  * -EBADMSG when it is not whole or not msgpack. */
-int unpack_open(struct unpack *u, const uint8_t *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int unpack_open(struct unpack *u, const uint8_t *p, size_t n);
 void unpack_free(struct unpack *u);
 
 /* [any] The value of @key in a map, the @i-th of an array; NULL when it is not there or @o is no such thing (NULL too,

@@ -92,10 +92,10 @@ struct web_pipe {
 /* [any] Queue a message. */
 void web_pipe_put(struct web_pipe *p, const struct message_type *type, const void *msg);
 /* [any] Write or read once, without blocking. 0, or a negative errno if the stream has ended. */
-int web_pipe_flush(struct web_pipe *p) KEDGE_MUST_CHECK;
-int web_pipe_fill(struct web_pipe *p) KEDGE_MUST_CHECK;
+[[nodiscard]] int web_pipe_flush(struct web_pipe *p);
+[[nodiscard]] int web_pipe_fill(struct web_pipe *p);
 /* [any] The next message, valid until web_pipe_fill(). -EAGAIN: it is incomplete. -EMSGSIZE: it exceeds @bytes_max. */
-int web_pipe_next(struct web_pipe *p, size_t bytes_max, struct message_bin *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int web_pipe_next(struct web_pipe *p, size_t bytes_max, struct message_bin *ret);
 /* [any] Free the buffers; the socket stays open. */
 void web_pipe_free(struct web_pipe *p);
 

@@ -235,7 +235,7 @@ void store_read_meta(struct store *s);
 
 /* look.c: -EPROTONOSUPPORT: the file @path is of a newer release, and was not touched. -EUCLEAN: it was damaged or
  * changed by others, and is put aside. */
-int store_look(const char *path, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_look(const char *path, struct err *e);
 
 /* 0 if it cannot be read. */
 uint64_t store_applied_of(sqlite3 *db);
@@ -245,10 +245,10 @@ void store_mark(const char *path);
 void store_announce(const char *path, bool replaces);
 
 /* Before @path is replaced by an equivalent file. A mark that does not match stays, and so does its verdict. */
-int store_unmark(const char *path, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_unmark(const char *path, struct err *e);
 
 /* cipher.c: replace the file @path by a database image, encrypted if this process has a key. */
-int store_write_image(const char *path, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_write_image(const char *path, const void *p, size_t n, struct err *e);
 
 /* touched.c: notice what is changed from now on. */
 void store_watch(struct store *s);

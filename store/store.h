@@ -235,7 +235,7 @@ bool store_seal_changes(const struct store_seal *seal, uint64_t name, uint32_t s
 /* [loop] Open or create the state in the file @path, or in memory for ":memory:". -EPROTONOSUPPORT: it is of a newer
  * release, and was not touched. A file that is damaged, or that others have written to, is kept aside, and an empty
  * state opened: then @e has a text with 0. */
-int store_open(const char *path, struct store **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_open(const char *path, struct store **ret, struct err *e);
 
 /* From now on, this process encrypts all database files with @storage_key, which must have been verified. Call it once,
  * before there are threads. */
@@ -243,7 +243,7 @@ void store_use_key(const uint8_t *storage_key);
 
 /* Encrypt the closed database @path and every file whose name starts with it. Repeat the call after a failure or a
  * crash, before opening the database. */
-int store_encrypt_files(const char *path, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_encrypt_files(const char *path, struct err *e);
 bool store_file_is_plaintext(const char *path);
 
 /* [loop] NULL is allowed; returns NULL. Commits first. */
@@ -256,11 +256,10 @@ uint32_t store_level(const struct store *s);
  * store_commit(). @ret is filled in; for an entry that was applied before, with what is still known.
  * -EPROTONOSUPPORT: only a newer release knows what it says. Then what was not committed is undone, and the process
  * must end: to go on would part this node's state from the others'. */
-int store_apply(struct store *s, uint64_t index, const void *entry, size_t n,
-		struct store_result *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret);
 
 /* [loop] The same, but the entry is refused without running its commands. So is a client's retry of it. */
-int store_skip(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_skip(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret);
 
 #define STORE_STABLE (600 * USEC_PER_SEC)
 
@@ -318,7 +317,7 @@ uint64_t store_hash(struct store *s);
 
 /* [worker] The same by a connection of its own, since a large state takes milliseconds: of the last commit, with its
  * index. */
-int store_hash_file(const char *path, uint64_t *ret_applied, uint64_t *ret_hash) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_hash_file(const char *path, uint64_t *ret_applied, uint64_t *ret_hash);
 
 /* [loop] What came of that: store_hash() does no work while nothing was applied since. */
 void store_know_hash(struct store *s, uint64_t applied, uint64_t hash);
@@ -328,17 +327,17 @@ bool store_hash_known(const struct store *s, uint64_t *ret);
 void store_snapshot(struct store *s, void **ret, size_t *ret_n);
 
 /* [loop] Replace the whole state by an image. Errors as below, and nothing changed. */
-int store_restore(struct store *s, const void *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_restore(struct store *s, const void *p, size_t n);
 
 /* [loop] Forget everything: the log makes the state anew. */
 void store_clear(struct store *s);
 
 /* [any] Of which cluster is the image, and which index does it hold? -EBADMSG: it is no image. -EPROTONOSUPPORT: it is
  * of a level that this release does not know. */
-int store_image_index(const void *p, size_t n, char ret_cluster[40], uint64_t *ret_index) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_image_index(const void *p, size_t n, char ret_cluster[40], uint64_t *ret_index);
 
 /* [worker] Move the write-ahead log into the database file, through an own connection. */
-int store_checkpoint(const char *path) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_checkpoint(const char *path);
 
 /* [loop] Queries. The list functions return the number of rows written, at most @max, in a fixed order. */
 void store_cluster(struct store *s, struct store_cluster *ret);

@@ -12,6 +12,6 @@
  * asks for the shared lock, to tell whether an engine has the replica open. Pages that look torn are read again, since
  * that engine may be writing. 0: sound. -EBADMSG: damage, all of it named in the output; @e has the first. -ENOTSUP: a
  * newer format. Else the errno of what hindered it. */
-int volume_inspect(const char *dir, FILE *out, bool json, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_inspect(const char *dir, FILE *out, bool json, struct err *e);
 
 #endif

@@ -145,8 +145,8 @@ void features_close(struct api *api);
 void features_free(struct api *api);
 
 bool features_judge(struct api *api, const struct change *c, const struct kind *k);
-int features_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int features_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec,
+				 const char *project, struct err *e);
 const char *features_address_user(struct api *api, const struct apply_places *places, const char *network,
 				  const char *address);
 enum login_admission features_admit_login(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,

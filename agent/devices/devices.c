@@ -130,7 +130,7 @@ static void scan_cb(uv_work_t *work)
 	inventory_scan(&((struct devices *)work->data)->scanned);
 }
 
-static void scanned_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void scanned_cb(uv_work_t *work, int)
 {
 	struct devices *d = work->data;
 

@@ -27,8 +27,8 @@ struct bulk_maker_callbacks {
 };
 
 /* Reads the PEM files. -EINVAL, -EACCES: they are unusable, or the address. */
-int bulk_maker_open(const struct bulk_maker_config *config, const struct bulk_maker_callbacks *cb,
-		    struct bulk_maker **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bulk_maker_open(const struct bulk_maker_config *config, const struct bulk_maker_callbacks *cb,
+				  struct bulk_maker **ret, struct err *e);
 
 /* Dial @node at @address while its link is down or worn; NULL: no more. Of a pair the lower id dials;
  * where no link comes, the higher one does, too. */

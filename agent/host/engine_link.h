@@ -51,8 +51,8 @@ struct engine_link_config {
 
 /* Find the engine of the folder, or start one, in the steps that follow. All callbacks must be there. -EINVAL, -EACCES:
  * the certificate is unusable, or the address. */
-int engine_link_open(const struct engine_link_config *config, const struct engine_link_callbacks *cb,
-		     struct engine_link **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int engine_link_open(const struct engine_link_config *config, const struct engine_link_callbacks *cb,
+				   struct engine_link **ret, struct err *e);
 
 /* Once per turn of the loop: reads what the engine said, replaces it when it is gone or hangs, makes links. */
 void engine_link_step(struct engine_link *l);
@@ -78,7 +78,7 @@ void engine_link_listen(struct engine_link *l, const struct engine_link_listener
 /* -ENOTSUP: the engine is too old for views. -EAGAIN: it is absent or busy. */
 int engine_link_may_view(const struct engine_link *l);
 /* Request a view on @fd, which stays the caller's. The errors are the same. */
-int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd) KEDGE_MUST_CHECK;
+[[nodiscard]] int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd);
 
 /* What came of engine_propose @seq: 0, or a negative errno of proto/engine.h. */
 void engine_link_proposed(struct engine_link *l, uint64_t seq, int rc);

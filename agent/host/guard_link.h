@@ -10,8 +10,8 @@ struct guard_link;
 /* [loop] Find the guard of @dir, or start one, and share a page with it. Blocks up to @patience and half a second; call
  * before the loop runs. @ret_page is the page: an old one with its slots when there was one. -ETIMEDOUT: no guard
  * starts. */
-int guard_link_open(const char *dir, usec_t patience, struct guard_link **ret, struct guard_page **ret_page,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int guard_link_open(const char *dir, usec_t patience, struct guard_link **ret,
+				  struct guard_page **ret_page, struct err *e);
 
 /* [loop] Once per turn: replaces a guard that is gone or shows no beat, and gives the new one what it watches. */
 void guard_link_step(struct guard_link *g);

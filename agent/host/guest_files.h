@@ -15,7 +15,7 @@ struct guests;
 
 /* [worker] Create the guest directory of the data directory @dir. Call it once: the result must not change under a
  * running kedged. */
-int guest_files_open(const char *dir, char ret[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int guest_files_open(const char *dir, char ret[PATH_BYTES_MAX], struct err *e);
 
 /* [loop] At the start of an encrypted node: move the logs from @dir to @guest_dir, and delete all else that guests have
  * left in @dir. Returns whether old logs remain. */

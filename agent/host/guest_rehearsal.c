@@ -47,8 +47,7 @@ static void make_scratch(const struct guests *g, struct hypervisor_vm *v)
 	}
 }
 
-static void software_cb(uv_fs_poll_t *poll, int status, const uv_stat_t *before KEDGE_UNUSED,
-			const uv_stat_t *now KEDGE_UNUSED)
+static void software_cb(uv_fs_poll_t *poll, int status, const uv_stat_t *, const uv_stat_t *)
 {
 	if (status == 0)
 		node_software_changed(((struct guests *)poll->data)->node);

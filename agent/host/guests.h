@@ -48,7 +48,7 @@ struct guests_config {
 
 /* [loop] Load the module and connect; with uri "none" nothing is loaded and nothing can be started. Blocks for a
  * moment: call before the loop runs. */
-int guests_open(const struct guests_config *config, struct guests **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int guests_open(const struct guests_config *config, struct guests **ret, struct err *e);
 
 /* [loop] L17: take over what runs and has a slot, end what runs without one, give back slots without a process. */
 void guests_adopt(struct guests *g, struct node *node);

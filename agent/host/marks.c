@@ -22,7 +22,7 @@
 #define BREAKAGES_KEPT 32
 #define TOKEN_PREFIX   "1:%s:" /* the version and the volume's ID; then size, since, fork and cold */
 
-_Static_assert(ENGINE_MARK_VIEWS_MAX >= MARK_READERS_MAX * VM_DISKS_MAX, "the engine takes the largest mark");
+static_assert(ENGINE_MARK_VIEWS_MAX >= MARK_READERS_MAX * VM_DISKS_MAX, "the engine takes the largest mark");
 
 enum step { QUEUED, FREEZING, MARKING, THAWING, FINISHED };
 

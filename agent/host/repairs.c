@@ -39,7 +39,7 @@ static size_t describe(const struct repairs *r, char ret[REASON_BYTES_MAX])
 {
 	size_t i = 0, len = 0;
 
-	_Static_assert(sizeof PREFIX + sizeof r->pending[0] <= REASON_BYTES_MAX, "the first one always fits");
+	static_assert(sizeof PREFIX + sizeof r->pending[0] <= REASON_BYTES_MAX, "the first one always fits");
 	for (; i < r->n && len + sizeof ", " + strlen(r->pending[i]) <= REASON_BYTES_MAX; i++)
 		len += (size_t)snprintf(ret + len, REASON_BYTES_MAX - len, "%s%s", i ? ", " : PREFIX, r->pending[i]);
 	return i;

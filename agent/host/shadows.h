@@ -16,10 +16,10 @@ struct shadow_request {
 };
 
 /* Take a shadow of a volume that has no writer. */
-int shadows_take(const struct shadow_request *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_take(const struct shadow_request *r, struct err *e);
 /* Give the volume the content of the shadow, and flush it. */
-int shadows_restore(const struct shadow_request *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_restore(const struct shadow_request *r, struct err *e);
 /* Wait on the socket of a mark until its shadow is durable in all places. */
-int shadows_await(int fd, const _Atomic bool *cancel, char ret_file[DIGEST_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_await(int fd, const _Atomic bool *cancel, char ret_file[DIGEST_BYTES_MAX], struct err *e);
 
 #endif

@@ -11,9 +11,9 @@
  * NULL; NULL: none): detached, so that it outlives the agent. A second one of its kind ends by itself. -EACCES, -ENOENT
  * and the like: it cannot be started; -EAGAIN: no process to be had. With KEDGE_MANAGED in the environment systemd does
  * it, as soon as the last one has ended: nothing happens here. */
-int spawn_detached(const char *program, const char *dir, const char *const *options, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int spawn_detached(const char *program, const char *dir, const char *const *options, struct err *e);
 
 /* [any] Become @program, with the same arguments. Returns only when that cannot be. */
-int spawn_instead(const char *program, const char *dir, const char *const *options, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int spawn_instead(const char *program, const char *dir, const char *const *options, struct err *e);
 
 #endif

@@ -34,7 +34,7 @@ struct volumes_config {
 };
 
 /* Find the engine of this node, or start one. */
-int volumes_open(const struct volumes_config *config, struct volumes **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volumes_open(const struct volumes_config *config, struct volumes **ret, struct err *e);
 
 /* Once per turn, after node_step(): what the store says is told, links with those who share a volume are kept. */
 void volumes_step(struct volumes *v);

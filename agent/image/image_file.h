@@ -32,27 +32,27 @@ bool image_is_digest(const char *text);
 void image_path(const char *folder, const char *digest, char ret[IMAGE_PATH_MAX]);
 
 /* [worker] A new, empty file. */
-int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e);
 /* [worker] Continue or create the file @path in @space. image_writer_free() does not remove it. */
-int image_writer_resume(const struct image_space *space, const char *path, const _Atomic bool *cancel,
-			struct image_writer **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_writer_resume(const struct image_space *space, const char *path, const _Atomic bool *cancel,
+				      struct image_writer **ret, struct err *e);
 /* [worker] -ENOSPC if @n more bytes would take the space of volumes or of the log. */
-int image_writer_expect(const struct image_writer *w, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_writer_expect(const struct image_writer *w, uint64_t n, struct err *e);
 /* [worker] Append @n zeroes. */
 void image_writer_skip(struct image_writer *w, uint64_t n);
 /* [worker] The disk space that the file takes. */
 uint64_t image_writer_allocated(const struct image_writer *w);
 /* [worker] Append; what is zero becomes a hole. */
-int image_writer_add(struct image_writer *w, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_writer_add(struct image_writer *w, const void *p, size_t n, struct err *e);
 /* [any] */
 uint64_t image_writer_bytes(const struct image_writer *w);
 const char *image_writer_path(const struct image_writer *w);
 /* [worker] All is there: sync it, and compare. -EBADMSG: it is not what @digest names. */
-int image_writer_finish(struct image_writer *w, const char *digest, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_writer_finish(struct image_writer *w, const char *digest, struct err *e);
 /* [any] Valid after image_writer_finish(), whose @digest may be NULL to accept any content. */
 const char *image_writer_digest(const struct image_writer *w);
 /* [worker] After that: give it its name, which lasts. */
-int image_writer_keep(struct image_writer *w, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_writer_keep(struct image_writer *w, struct err *e);
 /* [worker] What was not kept is removed. NULL is allowed; returns NULL. */
 struct image_writer *image_writer_free(struct image_writer *w);
 
@@ -66,14 +66,14 @@ bool image_needs_uefi(const char *path, const char *format, const _Atomic bool *
 
 /* [worker] What is in the file at @path, by its first bytes, and, for qcow2, by `qemu-img check`. -EINVAL: nothing that
  * a volume can be filled from, with the reason. -ECANCELED, at once, when @cancel becomes true; it may be NULL. */
-int image_inspect(const char *path, const _Atomic bool *cancel, struct image_info *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_inspect(const char *path, const _Atomic bool *cancel, struct image_info *ret, struct err *e);
 
 /* [worker] Read all of it again. -EBADMSG: it is not what its name says; -ECANCELED; or another negative errno. */
-int image_verify(const char *folder, const char *digest, const _Atomic bool *cancel) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_verify(const char *folder, const char *digest, const _Atomic bool *cancel);
 
 /* [worker] Append at most @max bytes at @offset to @ret. */
-int image_read(const char *folder, const char *digest, uint64_t offset, size_t max, struct buf *ret,
-	       uint64_t *ret_total) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_read(const char *folder, const char *digest, uint64_t offset, size_t max, struct buf *ret,
+			     uint64_t *ret_total);
 
 /* [any] Take the name from the file; what is left is removed by image_remove_part(). */
 bool image_drop(const char *folder, const char *digest, char ret_part[IMAGE_PATH_MAX]);

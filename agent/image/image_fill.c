@@ -201,7 +201,7 @@ static void look_for_work(struct images *im)
 }
 
 /* Whatever the reply is, the applied state tells whether to say it again. */
-static void told_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
+static void told_cb(void *ctx, const struct reply *)
 {
 	struct image_fill *f = ctx;
 

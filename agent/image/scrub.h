@@ -6,8 +6,8 @@
 #include "agent/image/images.h"
 
 /* [worker] As image_verify(), at most at this rate; 0: unlimited. */
-int image_scrub(const char *folder, const char *digest, uint64_t bytes_per_sec,
-		const _Atomic bool *cancel) KEDGE_MUST_CHECK;
+[[nodiscard]] int image_scrub(const char *folder, const char *digest, uint64_t bytes_per_sec,
+			      const _Atomic bool *cancel);
 
 /* [loop] The file is intact. One that an administrator has put back is taken over. */
 void images_confirm(struct images *im, const char *digest);

@@ -27,8 +27,8 @@ struct job_kind {
 extern const struct job_kind job_image_download;
 
 /* [worker] Validate and keep the finished file of @writer, and add the image @name to the effect. */
-int job_add_image(struct job_attempt *a, struct image_writer *writer, const char *name, uint32_t copies,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int job_add_image(struct job_attempt *a, struct image_writer *writer, const char *name, uint32_t copies,
+				struct err *e);
 
 /* [any] The file or directory for the job's partial results, which is removed once the job has ended. */
 void job_work_path(const struct job_attempt *a, char ret[IMAGE_PATH_MAX]);

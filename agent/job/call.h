@@ -18,7 +18,7 @@ void job_gate_free(struct job_gate *g);
 
 /* [worker] Run @function on the loop, in each turn until it returns something other than CALL_AGAIN, and return that.
  * -ECANCELED, with @e set: the gate is closed. */
-int job_on_loop(struct job_gate *g, int (*function)(void *arg), void *arg, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int job_on_loop(struct job_gate *g, int (*function)(void *arg), void *arg, struct err *e);
 
 struct job_client {
 	struct job_gate *gate;
@@ -29,7 +29,7 @@ struct job_client {
 
 /* [worker] Send one request, and wait for its response. Returns 0, a PROTO_E_* or -ECANCELED.
  * @ret_result is NULL on failure, and otherwise valid until the next call. */
-int job_call(const struct job_client *c, const char *method, const struct arg *args,
-	     const struct msgpack_object **ret_result, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int job_call(const struct job_client *c, const char *method, const struct arg *args,
+			   const struct msgpack_object **ret_result, struct err *e);
 
 #endif

@@ -21,8 +21,8 @@ void job_work_path(const struct job_attempt *a, char ret[IMAGE_PATH_MAX])
 void job_remove_work(const char *path)
 {
 	if (unlink(path) < 0 && errno == EISDIR)
-		(void)!spawn_run(&(struct spawn){.argv = (const char *[]){"rm", "-rf", "--", path, NULL},
-						 .fds = {SPAWN_NULL, SPAWN_NULL, SPAWN_NULL}});
+		(void)spawn_run(&(struct spawn){.argv = (const char *[]){"rm", "-rf", "--", path, NULL},
+						.fds = {SPAWN_NULL, SPAWN_NULL, SPAWN_NULL}});
 }
 
 int job_add_image(struct job_attempt *a, struct image_writer *writer, const char *name, uint32_t copies, struct err *e)

@@ -8,7 +8,7 @@
 #define HUB_URL_PREFIX "hub://" /* followed by the image's name at the hub */
 
 /* [worker] Append what @writer lacks. -EINVAL: the hub does not offer it. */
-int job_download_from_hub(struct job_attempt *a, const struct worker_download *spec, struct image_writer *writer,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int job_download_from_hub(struct job_attempt *a, const struct worker_download *spec,
+					struct image_writer *writer, struct err *e);
 
 #endif

@@ -21,6 +21,6 @@ struct job_process {
 };
 
 /* [worker] The process has ended when this returns. -EINVAL: the failure is permanent. -EPIPE: the worker died. */
-int job_run_worker(const struct job_process *p, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int job_run_worker(const struct job_process *p, struct err *e);
 
 #endif

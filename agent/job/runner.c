@@ -128,7 +128,7 @@ static void ensure_started(struct jobs *jobs, const struct store_job *job)
 	CHECK(service_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
 }
 
-static void progress_sent_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
+static void progress_sent_cb(void *ctx, const struct reply *)
 {
 	((struct slot *)ctx)->is_sending = false;
 }

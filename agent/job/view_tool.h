@@ -20,6 +20,6 @@ struct view_tool {
 };
 
 /* [worker] The tool has ended when this returns. -EAGAIN: it has failed. */
-int job_run_on_view(struct job_attempt *a, const struct view_tool *tool, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int job_run_on_view(struct job_attempt *a, const struct view_tool *tool, struct err *e);
 
 #endif

@@ -66,7 +66,7 @@ struct migrations {
 };
 
 /* stream.c */
-int stream_open(struct stream *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_open(struct stream *s, struct err *e);
 /* Start a relay: for the source with @peer_fd -1, or for a connection that the target accepted. Takes @peer_fd. */
 void stream_relay(struct migrations *m, struct attempt *a, int peer_fd, const uint8_t *first, size_t n);
 /* QEMU sees the end at once, whatever the relay does. */

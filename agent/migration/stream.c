@@ -88,7 +88,7 @@ static void run_cb(uv_work_t *work)
 
 /* ---- [loop] ---- */
 
-static void ended_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void ended_cb(uv_work_t *work, int)
 {
 	struct relay_run *run = CONTAINER_OF(work, struct relay_run, work);
 	struct stream *s = run->stream;

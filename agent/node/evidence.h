@@ -10,15 +10,15 @@
 #define REHEARSAL_VM         "vm"
 
 /* The values are sent between nodes. */
-enum rehearsal_result { REHEARSAL_PENDING, REHEARSAL_PASSED, REHEARSAL_FAILED };
+enum rehearsal_result : uint32_t { REHEARSAL_PENDING, REHEARSAL_PASSED, REHEARSAL_FAILED };
 
 /* The last trial of one object on one node. */
 struct rehearsal {
 	char kind[REHEARSAL_KIND_BYTES];
 	char name[NAME_BYTES_MAX];
 	uint64_t inputs; /* identifies the definition that was tried, such as its revision */
-	uint32_t result; /* enum rehearsal_result */
-	uint32_t age_s;  /* in reports, rounded to 10 s */
+	enum rehearsal_result result;
+	uint32_t age_s; /* in reports, rounded to 10 s */
 	char cause[REASON_BYTES_MAX];
 	bool is_due; /* a failure from before the last round or update, which counts until it has been tried again */
 };

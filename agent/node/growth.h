@@ -8,7 +8,6 @@
 /* reserve_judge() for the cluster with @proposals, unless the placement policy ignores the reserve.
  * PROTO_E_CONFLICT: the text has the cause and the remedy, and the caller adds the object.
  * It blocks the event loop like a forecast, so do not call it while node_failover_is_near(). */
-int node_admit_growth(struct node *n, const struct vm_proposal *proposals, size_t count,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int node_admit_growth(struct node *n, const struct vm_proposal *proposals, size_t count, struct err *e);
 
 #endif

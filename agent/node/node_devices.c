@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-_Static_assert(DEVICES_MAX <= 64, "each has a bit");
+static_assert(DEVICES_MAX <= 64, "each has a bit");
 
 void node_devices_refresh(struct node *n)
 {

@@ -189,7 +189,7 @@ static bool is_down(const struct node *n, const struct consensus_view *raft, con
 }
 
 /* An entry is lost only with the leadership, and the next leader records the same. */
-static void recorded_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *r KEDGE_UNUSED)
+static void recorded_cb(void *, int, const struct store_result *)
 {
 }
 

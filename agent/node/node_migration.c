@@ -106,8 +106,7 @@ static void find_failure(struct node *n, const struct scheduler_view *view, size
 		ret[0] = '\0';
 }
 
-static void announced_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED,
-			 const struct store_result *result KEDGE_UNUSED)
+static void announced_cb(void *, int, const struct store_result *)
 {
 	/* The entry has served its purpose when it is sent. */
 }

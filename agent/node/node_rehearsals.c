@@ -39,7 +39,7 @@ static void record(struct node *n, const char *vm, uint64_t inputs, enum rehears
 	node_record_rehearsal(n, &r);
 }
 
-static bool is_passed_vm(const struct node *n KEDGE_UNUSED, const struct rehearsal *r)
+static bool is_passed_vm(const struct node *, const struct rehearsal *r)
 {
 	return strcmp(r->kind, REHEARSAL_VM) == 0 && r->result == REHEARSAL_PASSED;
 }

@@ -29,7 +29,7 @@ const struct store_unreliable *node_unreliable(const struct node *n, node_id_t n
 }
 
 /* An entry is lost only with the leadership, and its cause is reported again. */
-static void recorded_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *r KEDGE_UNUSED)
+static void recorded_cb(void *, int, const struct store_result *)
 {
 }
 
@@ -49,7 +49,7 @@ void node_record_standing(struct node *n, const struct message_type *type, const
 		return;
 	begin_entry(n, "leader", &entry);
 	message_encode(type, command, &entry);
-	(void)!consensus_propose(n->config.consensus, entry.data, entry.len, recorded_cb, NULL);
+	(void)consensus_propose(n->config.consensus, entry.data, entry.len, recorded_cb, NULL);
 	buf_free(&entry);
 }
 

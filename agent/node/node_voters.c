@@ -128,7 +128,7 @@ static void log_role(struct node *n, const struct store_node *row, const char *t
 	text_fit(event.text, sizeof event.text, text);
 	command_begin(&head, &entry);
 	message_encode(&command_node_event_type, &event, &entry);
-	(void)!consensus_propose(n->config.consensus, entry.data, entry.len, logged_cb, NULL);
+	(void)consensus_propose(n->config.consensus, entry.data, entry.len, logged_cb, NULL);
 	buf_free(&entry);
 }
 

@@ -86,7 +86,7 @@ struct admission {
 bool node_matches_none(const struct node *n, const struct vm_rules *rules);
 
 /* PROTO_E_INVALID: a group is too large or contradictory, or the start order has a cycle. */
-int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count, struct admission *ret,
-	       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count, struct admission *ret,
+			     struct err *e);
 
 #endif

@@ -35,7 +35,7 @@ static void send_supply(struct pki *p, node_id_t to, uint32_t id, const struct b
 	struct buf frame = {0};
 
 	message_encode(&type, &(struct supply){{bytes->data, bytes->len}}, &frame);
-	(void)!net_peer_send(p->links.net, to, frame.data, frame.len); /* repeated while its report shows the need */
+	(void)net_peer_send(p->links.net, to, frame.data, frame.len); /* repeated while its report shows the need */
 	pki_forget(&frame);
 }
 
@@ -226,7 +226,7 @@ static bool defer_request(struct pki *p, node_id_t from, const uint8_t *frame, s
 	    (forward.role == NET_ROLE_NODE && !forward.is_relayed))
 		return false;
 	message_encode(&peer_answer_type, &(struct peer_answer){.id = forward.id}, &answer);
-	(void)!net_peer_send(p->links.net, from, answer.data, answer.len); /* or the request times out */
+	(void)net_peer_send(p->links.net, from, answer.data, answer.len); /* or the request times out */
 	buf_free(&answer);
 	return true;
 }

@@ -9,7 +9,7 @@
 #define PKI_RENEW_BEFORE (USEC_PER_SEC * 365 * 86400)
 #define PKI_KEYS_MAX     (STORE_SECRETS_MAX + 2) /* with the current CA's and the one in ca.key */
 
-_Static_assert(STORE_KEY_ID_BYTES == NET_KEY_ID_BYTES && STORE_CA_BYTES_MAX == NET_CERT_BYTES_MAX, "they are copied");
+static_assert(STORE_KEY_ID_BYTES == NET_KEY_ID_BYTES && STORE_CA_BYTES_MAX == NET_CERT_BYTES_MAX, "they are copied");
 
 struct pki_key {
 	char id[NET_KEY_ID_BYTES];
@@ -85,10 +85,10 @@ struct pki {
 /* ---- files.c [worker] ---- */
 
 /* @ret is zeroed, and must be freed in any case. */
-int pki_files_load(const struct pki_config *config, struct pki_files *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pki_files_load(const struct pki_config *config, struct pki_files *ret, struct err *e);
 /* Every prefix of its writes leaves files that the next call completes. @f is as loaded, and must be loaded again. */
-int pki_files_update(const struct pki_config *config, struct pki_files *f, const struct pki_update *u,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pki_files_update(const struct pki_config *config, struct pki_files *f, const struct pki_update *u,
+				   struct err *e);
 void pki_files_free(struct pki_files *f);
 
 /* [any] */

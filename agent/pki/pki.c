@@ -166,7 +166,7 @@ static void work_cb(uv_work_t *work)
 	struct pki_update *u = &t->update;
 
 	if (pki_files_load(config, &t->files, &t->error) == 0)
-		(void)!pki_files_update(config, &t->files, u, &t->error);
+		(void)pki_files_update(config, &t->files, u, &t->error);
 	pki_files_free(&t->files);
 	t->is_loaded = pki_files_load(config, &t->files, &t->error) == 0;
 	if (u->renews)

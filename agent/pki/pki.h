@@ -39,7 +39,7 @@ struct pki_ca {
 };
 
 /* Read the files, and set this process's trust. */
-int pki_open(const struct pki_config *config, struct pki **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pki_open(const struct pki_config *config, struct pki **ret, struct err *e);
 /* Before the first step. */
 void pki_attach(struct pki *p, const struct pki_links *links);
 /* Once per turn, after node_step(). */
@@ -56,7 +56,7 @@ const struct pki_ca *pki_ca(const struct pki *p);
 const struct buf *pki_key_at(const struct pki *p, size_t i);
 
 /* Can this leader cross-sign a new CA (C7)? -ENOKEY, -EFBIG. */
-int pki_check_rotation(const struct pki *p, const struct store_pki *record, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pki_check_rotation(const struct pki *p, const struct store_pki *record, struct err *e);
 /* Turn the current @record into the one that starts a rotation. */
 void pki_begin_rotation(const struct pki *p, struct store_pki *record);
 /* Does @row have a certificate from the CA that this node trusts, according to @record? */

@@ -127,7 +127,7 @@ void power_encode(const struct power_change *c, struct buf *ret)
 	buf_free(&record);
 }
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct power *)ctx)->is_proposing = false; /* whatever the outcome, the next decision starts from the state */
 }

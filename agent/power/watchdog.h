@@ -14,8 +14,8 @@
 #define WATCHDOG_MARGIN  (50 * USEC_PER_MS) /* for the tolerance of the device */
 #define WATCHDOG_LEAD    (WATCHDOG_IN_TIME + WATCHDOG_MARGIN - LAN_FREEZE_MAX_MS * USEC_PER_MS)
 
-_Static_assert(WATCHDOG_LEAD + 4 * WATCHDOG_TICK + 2 * GUARD_BEAT < WATCHDOG_IN_TIME,
-	       "a freeze by the spare must be seen before the reset");
+static_assert(WATCHDOG_LEAD + 4 * WATCHDOG_TICK + 2 * GUARD_BEAT < WATCHDOG_IN_TIME,
+	      "a freeze by the spare must be seen before the reset");
 
 enum watchdog_verdict {
 	WATCHDOG_SAFE,

@@ -16,7 +16,7 @@
 #define LEAVING    (HOLD_BIT(HOLD_DRAIN) | HOLD_BIT(HOLD_REMOVAL))
 #define INTERRUPTS (HOLD_BIT(HOLD_SITE) | HOLD_BIT(HOLD_HOSTS))
 
-_Static_assert(!(INTERRUPTS & (HOLD_BIT(HOLD_HOSTS_QUEUED) | IN_USE)), "an update would wait for what waits for it");
+static_assert(!(INTERRUPTS & (HOLD_BIT(HOLD_HOSTS_QUEUED) | IN_USE)), "an update would wait for what waits for it");
 
 static const hold_set_t awaited[ACTORS] = {
 	[ACTOR_HOSTS_QUEUE] = OF_ALL_VMS,

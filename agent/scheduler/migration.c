@@ -203,7 +203,7 @@ node_id_t scheduler_migration_target(const struct scheduler_view *v, const struc
 
 void scheduler_want_replicas(struct scheduler_disk *disks, size_t n, node_id_t node)
 {
-	_Static_assert(REPLICAS_MAX < SCHEDULER_REPLICAS_MAX, "one more node can always be named");
+	static_assert(REPLICAS_MAX < SCHEDULER_REPLICAS_MAX, "one more node can always be named");
 	for (struct scheduler_disk *d = disks; d < disks + n; d++) {
 		size_t named = 0;
 

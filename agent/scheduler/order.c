@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-_Static_assert(VMS_MAX <= UINT16_MAX, "an index has 16 bits");
+static_assert(VMS_MAX <= UINT16_MAX, "an index has 16 bits");
 
 void order_add(struct vm_order *o, size_t vm, uint64_t key)
 {

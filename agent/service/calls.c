@@ -11,7 +11,7 @@ struct call {
 	uv_sem_t *done;
 };
 
-static void call_cb(void *api, const void *head, struct message_bin body KEDGE_UNUSED)
+static void call_cb(void *api, const void *head, struct message_bin)
 {
 	const struct call *call = head;
 
@@ -37,7 +37,7 @@ struct query {
 	struct err *error;
 };
 
-static void adopt_image_cb(void *api KEDGE_UNUSED, void *arg)
+static void adopt_image_cb(void *, void *arg)
 {
 	const struct query *q = arg;
 
@@ -49,7 +49,7 @@ void core_adopt_image(const struct core *core, const char *digest)
 	core_call(core, adopt_image_cb, &(struct query){core, .input = digest});
 }
 
-static void serves_volume_cb(void *api KEDGE_UNUSED, void *arg)
+static void serves_volume_cb(void *, void *arg)
 {
 	struct query *q = arg;
 	const struct store_volume *row = q->input;
@@ -75,7 +75,7 @@ struct marking {
 	struct mark_result result;
 };
 
-static void deliver_mark_cb(void *api KEDGE_UNUSED, const void *head, struct message_bin body KEDGE_UNUSED)
+static void deliver_mark_cb(void *, const void *head, struct message_bin)
 {
 	const struct marking *m = head;
 
@@ -91,7 +91,7 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	free(m);
 }
 
-static void begin_mark_cb(void *api KEDGE_UNUSED, void *arg)
+static void begin_mark_cb(void *, void *arg)
 {
 	struct marking *m = arg;
 
@@ -106,7 +106,7 @@ void core_begin_mark(const struct core *core, const struct mark_request *request
 	core_call(core, begin_mark_cb, m);
 }
 
-static void check_mark_cb(void *api KEDGE_UNUSED, void *arg)
+static void check_mark_cb(void *, void *arg)
 {
 	struct query *q = arg;
 	const char *why = marks_why_broken(q->core->marks, *(const uint64_t *)q->input);
@@ -127,7 +127,7 @@ struct health_query {
 	struct volumes_health *health;
 };
 
-static void take_health_cb(void *api KEDGE_UNUSED, void *arg)
+static void take_health_cb(void *, void *arg)
 {
 	struct health_query *q = arg;
 
@@ -139,7 +139,7 @@ void core_take_volumes_health(const struct core *core, struct volumes_health *re
 	core_call(core, take_health_cb, &(struct health_query){core, ret});
 }
 
-static void set_verdict_cb(void *api KEDGE_UNUSED, void *arg)
+static void set_verdict_cb(void *, void *arg)
 {
 	struct query *q = arg;
 

@@ -47,7 +47,7 @@ static int propose_cb(void *ctx, struct message_bin entry, bool is_derived, cons
 	return 0;
 }
 
-void bridge_outcome_cb(void *bridge KEDGE_UNUSED, const void *head, struct message_bin body KEDGE_UNUSED)
+void bridge_outcome_cb(void *, const void *head, struct message_bin)
 {
 	const struct bridge_outcome *outcome = head;
 	struct bridge_proposal *p = outcome->proposal;

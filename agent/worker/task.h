@@ -28,12 +28,12 @@ void worker_progress(uint64_t done, uint64_t total);
 /* http.c: pass each byte of @url from the request's offset to @sink once, resuming broken transfers. The caller must
  * verify the content, which may change between requests. */
 typedef int (*http_sink)(void *ctx, const void *p, size_t n, struct err *e);
-int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e);
 
 /* http.c: one such request for content that nothing else verifies. An HTTPS URL is not redirected to HTTP.
  * @ret_modified may be NULL; it is 0 without Last-Modified. */
-int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx, time_t *ret_modified,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx,
+				   time_t *ret_modified, struct err *e);
 
 /* IPv4 addresses are mapped to IPv6. */
 struct endpoint {
@@ -65,7 +65,7 @@ struct http_post {
 
 /* http.c: one request. It succeeds with a 2xx status. Redirects are errors, because they would
  * carry credentials to another server. */
-int http_post(const struct worker *w, struct http_post *post, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int http_post(const struct worker *w, struct http_post *post, struct err *e);
 
 #define OAUTH2_TOKEN_BYTES_MAX (16u << 10)
 
@@ -75,8 +75,8 @@ struct oauth2_client {
 };
 
 /* oauth2.c: replace the content of @ret with an access token. */
-int oauth2_get_token(const struct worker *w, const struct oauth2_client *client, struct buf *ret,
-		     uint64_t *ret_lifetime_sec, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int oauth2_get_token(const struct worker *w, const struct oauth2_client *client, struct buf *ret,
+				   uint64_t *ret_lifetime_sec, struct err *e);
 /* oauth2.c: can @text be sent in a header? */
 bool oauth2_is_token(const char *text);
 
@@ -86,7 +86,7 @@ void pace_await_window(const struct worker_pace *pace, uint64_t done);
 void pace_limit_rate(const struct worker_pace *pace, size_t n, uint64_t done);
 
 /* download.c */
-int download_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-int decompress_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int download_run(const struct worker *w, struct err *e);
+[[nodiscard]] int decompress_run(const struct worker *w, struct err *e);
 
 #endif

@@ -293,7 +293,7 @@ static void agent(struct hypervisor *h, const char *vm, const char *command, uin
 	tell(h, &e);
 }
 
-static bool end(struct hypervisor *h, usec_t timeout KEDGE_UNUSED)
+static bool end(struct hypervisor *h, usec_t)
 {
 	struct hypervisor_event e;
 

@@ -13,7 +13,7 @@
 static usec_t duration, deadline; /* deadline is 0 without --timeout */
 static volatile sig_atomic_t alarm_exit_code;
 
-static void on_alarm(int number KEDGE_UNUSED)
+static void on_alarm(int)
 {
 	static const char text[] = "kedge: timed out (see --timeout)\n";
 

@@ -9,7 +9,7 @@
 #include "base/base.h"
 
 /* [worker] Start the clock. @timeout is the option's value or NULL; a terminated command exits with @exit_code. */
-int deadline_start(const char *timeout, int exit_code, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deadline_start(const char *timeout, int exit_code, struct err *e);
 
 /* [worker] Cancel the termination, for example while the user is typing; and start the clock again from zero. */
 void deadline_disarm(void);

@@ -8,7 +8,7 @@
 /* Make @text UTF-8 without a mark, and with LF. */
 void input_normalize(struct buf *text);
 /* file_read() and the above. @max is the limit for UTF-8. */
-int input_read_file(const char *path, size_t max, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int input_read_file(const char *path, size_t max, struct buf *ret, struct err *e);
 /* The next line of standard input without its end, cut to @size. False: there is none. */
 bool input_read_line(char *ret, size_t size);
 

@@ -230,7 +230,7 @@ static void print_contexts(const struct msgpack_object *contexts)
 	table_print(&t, "");
 }
 
-int command_context_ls(const struct args *args, struct err *e KEDGE_UNUSED)
+int command_context_ls(const struct args *args, struct err *)
 {
 	struct buf packed = {0};
 	struct unpack u;

@@ -18,7 +18,7 @@ struct node_found {
 
 /* [any] For `init` and `join`: in @ret the options of @args, and @found in place of those that are missing. Where the
  * machine has several addresses it asks, on a terminal. PROTO_E_INVALID: an option is needed, and named. */
-int node_find(const struct args *args, struct args *ret, struct node_found *found, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int node_find(const struct args *args, struct args *ret, struct node_found *found, struct err *e);
 
 /* Refuses a path that is too long for any node, and warns of one that is too long for some VMs. */
 int node_check_dir(const char *dir, struct err *e);

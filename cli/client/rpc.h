@@ -28,8 +28,8 @@ struct rpc_answer {
  * is an error at once; one that is lost, and the errors that pass (no leader, unknown outcome), are tried again:
  * changes carry session and number in @params, so they are applied once. Returns 0 or a PROTO_E_*. rpc_free() in any
  * case. */
-int rpc_call(const struct rpc_target *to, const char *method, const struct buf *params, usec_t timeout,
-	     struct rpc_answer *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int rpc_call(const struct rpc_target *to, const char *method, const struct buf *params, usec_t timeout,
+			   struct rpc_answer *ret, struct err *e);
 void rpc_free(struct rpc_answer *a);
 
 /* While @keeps, calls in quick succession share a connection. They must have the same target and thread. */
@@ -39,15 +39,15 @@ void rpc_keep_connection(bool keeps);
 void rpc_relay_to(const char *site);
 
 /* [worker] A connection for rpc_exchange(). */
-int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e);
 
 /* [worker] The same once, on a connection that is there. @params is ARGS(...), or NULL. */
-int rpc_exchange(struct net_client *client, const char *method, const struct arg *params, usec_t deadline,
-		 struct rpc_answer *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int rpc_exchange(struct net_client *client, const char *method, const struct arg *params, usec_t deadline,
+			       struct rpc_answer *ret, struct err *e);
 
 /* [worker] Its two halves, for several requests in flight. @unread keeps what follows a response for the next call. */
-int rpc_send(struct net_client *client, const char *method, const struct buf *params, struct err *e) KEDGE_MUST_CHECK;
-int rpc_receive(struct net_client *client, struct buf *unread, usec_t deadline, struct rpc_answer *ret,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int rpc_send(struct net_client *client, const char *method, const struct buf *params, struct err *e);
+[[nodiscard]] int rpc_receive(struct net_client *client, struct buf *unread, usec_t deadline, struct rpc_answer *ret,
+			      struct err *e);
 
 #endif

@@ -6,10 +6,10 @@
 #include "base/base.h"
 
 /* [worker] Kill kedged, the guests, the volume engine and the guard of @dir, and wait until they have exited. */
-int node_stop(const char *dir, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int node_stop(const char *dir, struct err *e);
 
 /* [worker] Before a node is created in @dir: stop the guard and engine of a previous node, whose sockets are gone.
  * PROTO_E_CONFLICT if its kedged or guests are still running; those are killed only by `node reset`. */
-int node_stop_leftovers(const char *dir, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int node_stop_leftovers(const char *dir, struct err *e);
 
 #endif

@@ -12,7 +12,7 @@
 #define REPORT_EVERY (2 * USEC_PER_SEC)
 #define DOWN_AFTER   (15 * USEC_PER_SEC) /* longer than an election or a restart of kedged */
 
-static int look_for_certainty(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_for_certainty(struct follow *f, struct err *)
 {
 	return flag_of(f->result, "up") || flag_of(f->result, "down") || deadline_passed() ? 0 : PROTO_E_NOT_YET;
 }

@@ -20,6 +20,6 @@ const char *service_how(const char *dir, char ret[PATH_BYTES_MAX + 32]);
 
 /* [worker] After `init` or `join`: wait until the node that @args name is up in a cluster that agrees. @ret is the
  * cluster's status; rpc_free() in any case. PROTO_E_NOT_YET: not in time. */
-int service_wait(const struct args *args, struct rpc_answer *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int service_wait(const struct args *args, struct rpc_answer *ret, struct err *e);
 
 #endif

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -269,6 +270,5 @@ bool machine_number(const char *text, uint64_t unit, uint64_t *ret)
 
 	errno = 0;
 	value = strtoull(text, &end, 10);
-	return isdigit((unsigned char)text[0]) && *end == '\0' && errno == 0 &&
-	       !__builtin_mul_overflow(value, unit, ret);
+	return isdigit((unsigned char)text[0]) && *end == '\0' && errno == 0 && !ckd_mul(ret, value, unit);
 }

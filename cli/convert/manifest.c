@@ -11,7 +11,7 @@
 
 #define HEX_BYTES (2 * EVP_MAX_MD_SIZE + 1)
 
-static int digest_sink(void *ctx, const uint8_t *data, size_t n, struct err *e KEDGE_UNUSED)
+static int digest_sink(void *ctx, const uint8_t *data, size_t n, struct err *)
 {
 	CHECK(EVP_DigestUpdate(ctx, data, n) == 1);
 	return 0;

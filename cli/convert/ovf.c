@@ -3,6 +3,7 @@
 #include "cli/convert/machine.h"
 #include "cli/convert/xml.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,7 +82,7 @@ static uint64_t unit_of(const char *text)
 	    exponent > 63)
 		return 0;
 	while (exponent-- > 0)
-		if (__builtin_mul_overflow(unit, base, &unit))
+		if (ckd_mul(&unit, unit, base))
 			return 0;
 	return unit;
 }

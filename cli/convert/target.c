@@ -222,7 +222,7 @@ int target_flush(struct target *t, watch_fn watch, struct err *e)
 	return rc < 0 ? rc : wait_while(t, is_busy, watch, e);
 }
 
-static void compare_cb(void *sample, uint64_t cookie KEDGE_UNUSED)
+static void compare_cb(void *sample, uint64_t)
 {
 	struct sample *s = sample;
 

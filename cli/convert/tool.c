@@ -79,7 +79,7 @@ static bool limit_calls(int fd)
 	return n > 0 && prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) == 0;
 }
 
-static _Noreturn void become(const struct tool *t, int out, pid_t parent)
+[[noreturn]] static void become(const struct tool *t, int out, pid_t parent)
 {
 	const struct rlimit data = {DATA_BYTES_MAX, DATA_BYTES_MAX}, core = {0, 0};
 	char *const environment[] = {NULL};

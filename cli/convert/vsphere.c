@@ -66,7 +66,7 @@ static int verify_cb(X509_STORE_CTX *store, void *ctx)
 	return 1;
 }
 
-static CURLcode tls_cb(CURL *curl KEDGE_UNUSED, void *tls, void *ctx)
+static CURLcode tls_cb(CURL *, void *tls, void *ctx)
 {
 	SSL_CTX_set_cert_verify_callback(tls, verify_cb, ctx);
 	return CURLE_OK;
@@ -80,8 +80,7 @@ static size_t write_cb(char *data, size_t size, size_t n, void *ctx)
 	return v->rc < 0 ? 0 : size * n;
 }
 
-static int progress_cb(void *ctx, curl_off_t total, curl_off_t done, curl_off_t sent_total KEDGE_UNUSED,
-		       curl_off_t sent KEDGE_UNUSED)
+static int progress_cb(void *ctx, curl_off_t total, curl_off_t done, curl_off_t, curl_off_t)
 {
 	struct vsphere *v = ctx;
 

@@ -8,8 +8,7 @@
 
 #define SPACES " \t\r\n"
 
-static void doctype_cb(void *ctx, const xmlChar *name KEDGE_UNUSED, const xmlChar *public_id KEDGE_UNUSED,
-		       const xmlChar *system_id KEDGE_UNUSED)
+static void doctype_cb(void *ctx, const xmlChar *, const xmlChar *, const xmlChar *)
 {
 	xmlParserCtxt *parser = ctx;
 
@@ -18,7 +17,7 @@ static void doctype_cb(void *ctx, const xmlChar *name KEDGE_UNUSED, const xmlCha
 }
 
 /* Encoding errors bypass XML_PARSE_NOERROR. */
-static void ignore_cb(void *ctx KEDGE_UNUSED, const char *fmt KEDGE_UNUSED, ...)
+static void ignore_cb(void *, const char *, ...)
 {
 }
 

@@ -85,7 +85,7 @@ void import_undo(struct import *im)
 	}
 }
 
-static _Noreturn void stand_by(struct import *im, int fd)
+[[noreturn]] static void stand_by(struct import *im, int fd)
 {
 	int null = open("/dev/null", O_RDWR);
 	char word;

@@ -122,12 +122,12 @@ static bool is_served(const struct msgpack_object *volume, struct import_placeme
 	       strcmp(text_of(volume, "primary", primary, sizeof primary), place->writer) == 0;
 }
 
-static bool is_unexported(const struct msgpack_object *volume, struct import_placement *place KEDGE_UNUSED)
+static bool is_unexported(const struct msgpack_object *volume, struct import_placement *)
 {
 	return !flag_of(volume, "exported");
 }
 
-static bool is_never(const struct msgpack_object *volume KEDGE_UNUSED, struct import_placement *place KEDGE_UNUSED)
+static bool is_never(const struct msgpack_object *, struct import_placement *)
 {
 	return false;
 }

@@ -285,7 +285,7 @@ struct level_wait {
 	unsigned tries;
 };
 
-static int look_at_level(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_at_level(struct follow *f, struct err *)
 {
 	struct level_wait *w = f->ctx;
 

@@ -10,6 +10,6 @@ int apply_check_files(const struct document *doc, const struct msgpack_object *r
 
 /* [worker] Read a text for cloud-init; what is packed by gzip is unpacked. 0 or a negative code: more than
  * SEED_BYTES_MAX, too. */
-int apply_read_seed(const char *path, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int apply_read_seed(const char *path, struct buf *ret, struct err *e);
 
 #endif

@@ -15,8 +15,8 @@ struct apply_file {
 
 /* [worker] Read every file that @docs name and send those that the cluster has not; not with --dry-run. A stopped VM's
  * need not be there. @ret: malloc()ed, by whatever it returns. */
-int apply_files_send(const struct args *args, const struct document *docs, size_t n, struct apply_file **ret,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int apply_files_send(const struct args *args, const struct document *docs, size_t n,
+				   struct apply_file **ret, struct err *e);
 
 /* [worker] After what names them was applied: wait a while until no node alone has what was sent. */
 void apply_files_wait(const struct args *args, const struct apply_file *files);

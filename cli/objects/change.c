@@ -43,7 +43,7 @@ static uint64_t generation_in(const struct rpc_answer *answer)
 	return number_of(unpack_key(answer->result, "vm"), "generation");
 }
 
-static int look_beyond(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_beyond(struct follow *f, struct err *)
 {
 	shutdown_allow_for(f->args, unpack_key(f->result, "vm"), &f->allowance);
 	return generation_in(f->answer) > *(uint64_t *)f->ctx ? 0 : PROTO_E_NOT_YET;

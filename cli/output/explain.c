@@ -25,7 +25,7 @@ int command_explain(const struct args *args, struct err *e)
 	return PROTO_E_NOT_FOUND;
 }
 
-int command_schema(const struct args *args KEDGE_UNUSED, struct err *e KEDGE_UNUSED)
+int command_schema(const struct args *, struct err *)
 {
 	struct buf text = {0};
 

@@ -83,7 +83,7 @@ size_t help_section_of(const struct command *c)
 	return i;
 }
 
-int command_version(const struct args *args, struct err *e KEDGE_UNUSED)
+int command_version(const struct args *args, struct err *)
 {
 	(void)printf(args->json ? "{\"version\": \"%s\"}\n" : "kedge %s\n", version_own());
 	return 0;

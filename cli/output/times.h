@@ -19,7 +19,7 @@ char *time_localize(char *text, size_t size);
 const char *time_in_utc(const char *given, char ret[TIME_BYTES]);
 
 /* For a time to come: a time of day is the next such one, and a duration means that much later. */
-int time_read_future(const char *option, const char *given, usec_t *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int time_read_future(const char *option, const char *given, usec_t *ret, struct err *e);
 
 struct time_period {
 	const char *since, *until; /* in UTC; NULL: no bound */
@@ -28,7 +28,7 @@ struct time_period {
 };
 
 /* Read --since and @until_option, and print the period. Two times of day mean the latest such period that has begun. */
-int time_read_period(const struct args *args, const char *until_option, struct time_period *ret,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int time_read_period(const struct args *args, const char *until_option, struct time_period *ret,
+				   struct err *e);
 
 #endif

@@ -18,7 +18,7 @@ static volatile sig_atomic_t is_interrupted;
 static char step[70];
 static usec_t next_show; /* 0: the line is empty */
 
-static void on_signal(int number KEDGE_UNUSED)
+static void on_signal(int)
 {
 	is_interrupted = 1;
 }

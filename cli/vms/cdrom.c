@@ -129,7 +129,7 @@ static void exchange(const struct args *args, struct console *c, const char *key
 }
 
 /* The first read may return the prompt of a deleted VM with the same name, so the search continues after it. */
-static int look_for_prompt(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_for_prompt(struct follow *f, struct err *)
 {
 	struct console *c = f->ctx;
 	bool is_first = c->node == 0;

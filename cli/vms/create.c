@@ -186,7 +186,7 @@ static int write_document(const struct args *args, uint64_t size, struct buf *re
 
 /* ---- how to get in ---- */
 
-static int look_for_address(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_for_address(struct follow *f, struct err *)
 {
 	const struct msgpack_object *vm = unpack_key(f->result, "vm");
 
@@ -230,7 +230,7 @@ static bool is_booting(const char *address)
 	return ret;
 }
 
-static int look_for_ssh(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_for_ssh(struct follow *f, struct err *)
 {
 	return is_booting(f->ctx) ? PROTO_E_NOT_YET : 0;
 }

@@ -12,10 +12,10 @@ struct screen {
 	struct net_client *client;
 };
 
-int screen_open(const struct args *args, struct screen *ret, struct err *e) KEDGE_MUST_CHECK;
-int screen_send(struct screen *s, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int screen_open(const struct args *args, struct screen *ret, struct err *e);
+[[nodiscard]] int screen_send(struct screen *s, const void *p, size_t n, struct err *e);
 /* Append what arrives within a second, which may be nothing. */
-int screen_receive(struct screen *s, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int screen_receive(struct screen *s, struct buf *ret, struct err *e);
 void screen_close(struct screen *s);
 
 int command_vm_screen(const struct args *args, struct err *e);

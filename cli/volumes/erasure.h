@@ -6,6 +6,6 @@
 #include "cli/command.h"
 
 /* Warn of the replicas on absent nodes. With --wait, first wait until the other nodes have erased theirs. */
-int erasure_follow(const struct args *args, const char *volume, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int erasure_follow(const struct args *args, const char *volume, struct err *e);
 
 #endif

@@ -23,10 +23,10 @@ struct source {
 bool source_is_url(const char *from);
 
 /* [worker] Open @from: a path, "-", or http(s)://. What gzip, xz, zstd or bzip2 packed is unpacked on the way. */
-int source_open(const char *from, const char *sha256, struct source *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int source_open(const char *from, const char *sha256, struct source *ret, struct err *e);
 
 /* [worker] Everything was read: was it whole? */
-int source_check(struct source *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int source_check(struct source *s, struct err *e);
 
 /* [worker] Close it; what still runs for it is ended. */
 void source_close(struct source *s);

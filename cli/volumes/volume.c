@@ -183,7 +183,7 @@ int command_volume_export(const struct args *args, struct err *e)
 	return 0;
 }
 
-static int look_at_export(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_at_export(struct follow *f, struct err *)
 {
 	return flag_of(unpack_key(f->result, "volume"), "exported") ? PROTO_E_NOT_YET : 0;
 }

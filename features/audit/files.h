@@ -45,7 +45,7 @@ void segment_name(const struct segment *s, char ret[SEGMENT_NAME_BYTES_MAX]);
 bool segment_parse_name(const char *name, struct segment *ret);
 bool segment_same_chain(const struct segment *a, const struct segment *b);
 /* Those of the chain of @of; all if it is NULL. A missing directory is empty. */
-int segments_list(const char *dir, const struct segment *of, struct segments *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int segments_list(const char *dir, const struct segment *of, struct segments *ret, struct err *e);
 /* Is the chain so large that its oldest segments may have expired, in a trail of the size @trail_bytes? */
 bool segments_are_full(const struct segments *chain, uint64_t trail_bytes);
 struct chain_usage segments_usage(const struct segments *chain, uint64_t trail_bytes);
@@ -53,23 +53,22 @@ struct chain_usage segments_usage(const struct segments *chain, uint64_t trail_b
 void segments_expire(const char *dir, const struct segment *kept, uint64_t trail_bytes);
 
 /* A descriptor, or a negative errno. */
-int segment_open(const char *dir, const struct segment *s, int flags, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int segment_open(const char *dir, const struct segment *s, int flags, struct err *e);
 void segment_remove(const char *dir, const struct segment *s);
 /* The length of @p without what a crash may have left of the last batch: an incomplete line, or zeros. */
 size_t segment_intact(const uint8_t *p, size_t n);
 /* Replace the content of @ret with the intact part. */
-int segment_read(const char *dir, const struct segment *s, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int segment_read(const char *dir, const struct segment *s, struct buf *ret, struct err *e);
 /* Set s->bytes to the intact length, and append the last line, if any, to @ret_line. */
-int segment_read_end(int fd, struct segment *s, struct buf *ret_line) KEDGE_MUST_CHECK;
+[[nodiscard]] int segment_read_end(int fd, struct segment *s, struct buf *ret_line);
 /* Append the complete lines from @cursor on, at most @bytes_max and from one segment, to @ret. @cursor moves to where
  * they begin; if nothing is left before @end, to @end. */
-int segment_read_from(const char *dir, struct segment *cursor, const struct segment *end, size_t bytes_max,
-		      struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int segment_read_from(const char *dir, struct segment *cursor, const struct segment *end,
+				    size_t bytes_max, struct buf *ret, struct err *e);
 /* Durably write one batch at s->bytes, and advance that. On failure, the file is cut back. */
-int segment_append(const char *dir, int fd, struct segment *s, struct message_bin batch,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int segment_append(const char *dir, int fd, struct segment *s, struct message_bin batch, struct err *e);
 /* Create the directory. -ENOSPC: the remaining space is left to the Raft log and the state. */
-int segments_prepare(const char *dir, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int segments_prepare(const char *dir, struct err *e);
 
 /* ---- writer.c ---- */
 
@@ -89,15 +88,15 @@ struct writer {
 };
 
 /* Find the end of the chain, unless that is known. */
-int writer_load(const char *dir, struct writer *w, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int writer_load(const char *dir, struct writer *w, struct err *e);
 /* Seal and write @drafts. Those that are not durable remain in it. */
-int writer_append(const char *dir, struct writer *w, struct buf *drafts, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int writer_append(const char *dir, struct writer *w, struct buf *drafts, struct err *e);
 
 /* ---- copy.c ---- */
 
 /* Add to a copy those of @lines that continue it at at->bytes. In any case, at->bytes becomes the copy's length. */
-int copy_append(const char *dir, uint32_t own_number, struct segment *at, struct message_bin lines,
-		uint64_t trail_bytes, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copy_append(const char *dir, uint32_t own_number, struct segment *at, struct message_bin lines,
+			      uint64_t trail_bytes, struct err *e);
 
 /* ---- check.c ---- */
 
@@ -149,7 +148,7 @@ struct search_hit {
 /* Keep the newest of @lines that match; returns how many match. */
 size_t search_lines(struct search *s, struct message_bin lines);
 /* The same for all segments, own and copied. */
-int search_files(const char *dir, struct search *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int search_files(const char *dir, struct search *s, struct err *e);
 /* Sort the hits, and drop duplicates and those beyond the limit. */
 void search_trim(struct search *s);
 void search_free(struct search *s);

@@ -77,7 +77,7 @@ static void save_position(const struct target *t)
 		position.order[s] = t->cursors[s].order;
 		position.bytes[s] = t->cursors[s].bytes;
 	}
-	(void)!file_replace(t->path, &position, sizeof position, 0600, NULL); /* at worst, entries are sent again */
+	(void)file_replace(t->path, &position, sizeof position, 0600, NULL); /* at worst, entries are sent again */
 }
 
 /* RFC 5424, with the octet counting of RFC 6587. */

@@ -121,7 +121,7 @@ void gathers_step(struct audit *a, usec_t now);
 void gathers_free(struct audit *a);
 
 /* serve.c: read the parameters of audit.list. PROTO_E_INVALID. */
-int search_from_params(const struct msgpack_object *params, struct search *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int search_from_params(const struct msgpack_object *params, struct search *ret, struct err *e);
 /* An anchor on the wire is [file, seq, hash, holder]. */
 void anchor_pack(const struct anchor *anchor, struct pack *p);
 bool anchor_unpack(const struct msgpack_object *o, struct anchor *ret);

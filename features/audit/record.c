@@ -16,7 +16,7 @@ static const struct throttle_rate per_source = {120 * USEC_PER_SEC, 40};
 
 static const char *const flood_details[] = {"further refused connections", "further invalid credentials",
 					    "further denied requests"};
-_Static_assert(ARRAY_LEN(flood_details) == AUDIT_CLASSES - AUDIT_CONNECTION, "one for each class of refusals");
+static_assert(ARRAY_LEN(flood_details) == AUDIT_CLASSES - AUDIT_CONNECTION, "one for each class of refusals");
 
 static void write_count(struct audit *a, struct repeat *r)
 {

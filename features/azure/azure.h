@@ -19,8 +19,8 @@ struct azure_result {
 };
 
 /* [any] 0, or -EINVAL with a->error. a->notes has what is left out. @parameters may be NULL. */
-int azure_convert(struct arm *a, json_t *template, json_t *parameters, const struct azure_options *options,
-		  struct azure_result *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int azure_convert(struct arm *a, json_t *template, json_t *parameters,
+				const struct azure_options *options, struct azure_result *ret);
 
 /* [any] Append the documents as YAML. */
 void azure_write_yaml(json_t *documents, struct buf *ret);

@@ -210,7 +210,7 @@ static void visit_peers(struct conversion *c, const struct item *rule,
 			visit(c, rule, peer);
 }
 
-static void reserve_peer(struct conversion *c, const struct item *rule KEDGE_UNUSED, struct span host)
+static void reserve_peer(struct conversion *c, const struct item *, struct span host)
 {
 	arm_put(c->stated, arm_span_text(c->a, host), json_true());
 }

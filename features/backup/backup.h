@@ -136,8 +136,8 @@ bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_T
 
 /* Checks that the job @id may delete the repository of @row. Returns PROTO_E_CONFLICT if its points are on hold, if it
  * has points of a VM that still exists, or if another job uses it. */
-int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
+					struct err *e);
 
 /* Appends the two commands that create the drill job @id for the newest point of @row, and record its start. @console
  * is the text that the guest must print; "" uses the policy's text. */

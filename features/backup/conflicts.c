@@ -125,7 +125,7 @@ bool conflicts_is_managed(struct store *store, const char *network, const char *
 bool conflicts_find_user(struct store *store, const char *vm, const char *network, const char *key, const char *value,
 			 char ret[NAME_BYTES_MAX])
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
 	size_t n = store_vms_saying(store, value, names, VMS_MAX);
 	bool is_global = !network || store_level(store) < FEATURE_ROUTER_VMS, taken = false;
 

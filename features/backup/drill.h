@@ -20,9 +20,9 @@ struct drill {
 /* ---- drill.c ---- */
 
 /* Starts the restored VM. The pending commands in t->effect commit in the same log entry. */
-int drill_start_guest(struct task *t, const struct drill *d) KEDGE_MUST_CHECK;
+[[nodiscard]] int drill_start_guest(struct task *t, const struct drill *d);
 /* Checks the restored VM once. Returns 1 if it works, 0 if it does not work yet, or a negative error. */
-int drill_probe(struct task *t, struct drill *d) KEDGE_MUST_CHECK;
+[[nodiscard]] int drill_probe(struct task *t, struct drill *d);
 /* [any] Sets t->error to the reason why the restored VM does not work, and returns -EINVAL. */
 int drill_fail(struct task *t, const struct drill *d);
 /* Adds to t->effect the command that records a passed drill of @point in the repository @key. Warns if the drill of the
@@ -33,7 +33,7 @@ void drill_pass(struct task *t, const struct repository_key *key, const char *po
 /* ---- drill_stack.c ---- */
 
 /* Drills the whole stack of the task's VM. Returns 1, without doing anything, if the VM is to be drilled alone. */
-int drill_stack(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int drill_stack(struct task *t);
 /* [loop] Appends the next commands that remove the VMs and networks that finished stack drills have left behind. */
 void drills_tidy(struct backups *b, struct buf *ret);
 

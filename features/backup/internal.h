@@ -133,7 +133,7 @@ void task_start(struct backups *b, struct task *t);
 void task_free(struct task *t);
 
 /* Runs @function on the loop, and returns its result. Returns -ECANCELED if kedged is stopping. */
-int task_call(struct task *t, task_function function, void *arg) KEDGE_MUST_CHECK;
+[[nodiscard]] int task_call(struct task *t, task_function function, void *arg);
 /* Sleeps for @duration. Returns -ECANCELED as soon as the task is cancelled. */
 int task_sleep(struct task *t, usec_t duration);
 /* [any] Sets t->error to "cancelled", and returns -ECANCELED. */
@@ -141,17 +141,17 @@ int task_cancelled(struct task *t);
 /* [any] Appends a message to the warning that is reported when the job succeeds. */
 void task_warn(struct task *t, const char *format, ...) KEDGE_PRINTF(2, 3);
 /* Sends an API request and waits for the response; see job_call(). Cancelling the task does not abandon the request. */
-int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args,
-		 const struct msgpack_object **ret_result) KEDGE_MUST_CHECK;
+[[nodiscard]] int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args,
+			       const struct msgpack_object **ret_result);
 /* Waits until this node has applied the log entry @index. */
-int task_await_entry(struct task *t, uint64_t index) KEDGE_MUST_CHECK;
+[[nodiscard]] int task_await_entry(struct task *t, uint64_t index);
 /* Calls an internal API method that changes the cluster. The request is repeated within one session until the leader
  * accepts or refuses it. On success, this node has applied the change. */
-int task_change(struct task *t, const char *method, const struct arg *args) KEDGE_MUST_CHECK;
+[[nodiscard]] int task_change(struct task *t, const char *method, const struct arg *args);
 /* Commits the encoded @commands as one log entry, by way of task_change(). */
-int task_commit(struct task *t, const struct buf *commands) KEDGE_MUST_CHECK;
+[[nodiscard]] int task_commit(struct task *t, const struct buf *commands);
 /* Encodes one @command, and commits it like task_commit(). */
-int task_commit_one(struct task *t, const struct message_type *type, const void *command) KEDGE_MUST_CHECK;
+[[nodiscard]] int task_commit_one(struct task *t, const struct message_type *type, const void *command);
 
 /* ---- operation.c: one run of kedge-backup ---- */
 
@@ -187,23 +187,23 @@ struct operation {
 };
 
 /* Reads the repository's state and location from the store, and starts kedge-backup with them. */
-int operation_open(struct operation *op) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_open(struct operation *op);
 /* Starts kedge-backup, and sends it op->request and @location. Unlike operation_open(), this reads nothing from the
  * store. */
-int operation_start(struct operation *op, const struct repository_location *location) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_start(struct operation *op, const struct repository_location *location);
 /* Handles messages until kedge-backup reports that it is ready. */
-int operation_await_ready(struct operation *op) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_await_ready(struct operation *op);
 /* Sends a message to kedge-backup, with the descriptor @fd unless that is -1. The caller still owns @fd. */
-int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd);
 /* Sends @step to kedge-backup, waits for the reply, and overwrites @step with the reply. */
-int operation_step(struct operation *op, struct repository_step *step) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_step(struct operation *op, struct repository_step *step);
 /* Handles the messages that have arrived, without waiting, and sets @heard_at to the time of the last message. Returns
  * -EAGAIN if the process has been silent for REPOSITORY_HANG_TIMEOUT. */
-int operation_poll(struct operation *op, usec_t *heard_at) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_poll(struct operation *op, usec_t *heard_at);
 /* Handles messages until kedge-backup reports its result. Returns 0 if the operation has succeeded. */
-int operation_finish(struct operation *op) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_finish(struct operation *op);
 /* Runs the whole operation: operation_open(), then operation_finish(). */
-int operation_run(struct operation *op) KEDGE_MUST_CHECK;
+[[nodiscard]] int operation_run(struct operation *op);
 /* Stops the process, waits for it to exit, and frees what @op holds. op->row and op->result remain valid. */
 void operation_close(struct operation *op);
 /* Returns the descriptor of the file @name that kedge-backup has sent, or -1. @op keeps owning the descriptor. */
@@ -214,9 +214,9 @@ void operation_disk_name(size_t i, char ret[NAME_BYTES_MAX]);
 /* ---- repository.c: maintenance of the task's repository ---- */
 
 /* Makes the task the owner of its repository (B9), and sets t->gen. Does nothing if t->gen is already set. */
-int repository_claim(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_claim(struct task *t);
 /* Reads the row of the task's repository. Without a row, @ret is zeroed except for its key. */
-int repository_row(struct task *t, struct store_repository *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_row(struct task *t, struct store_repository *ret);
 /* Records @event in the repository's row. A failure to do so is ignored, and t->error is preserved. */
 void repository_note(struct task *t, enum backup_event event, const char *text);
 /* Records in the repository's row the damage that @op has found, if any. */
@@ -256,7 +256,7 @@ node_id_t take_node(const struct backups_config *config, const struct subject *s
 
 /* Backs up the task's VM or other subject. A non-empty @name makes the point a named snapshot. If an earlier attempt of
  * the job has taken that snapshot, the call succeeds without taking another. */
-int take_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
+[[nodiscard]] int take_point(struct task *t, const char *name);
 /* [any] Copies the mark tokens of the base point from their stored form, @tokens, into the VM_DISKS_MAX elements of
  * @ret. */
 void take_read_tokens(const struct buf *tokens, struct mark_base *ret);
@@ -307,9 +307,9 @@ struct definition_changes {
 /* [any] Converts a point's @definition into the document that creates the restored VM or volume, and packs the document
  * into @p. Also fills in the VM's part of the command @ret, whose `images` then points into @ret_images. If @ret
  * already has a name in `vm` or `volumes`, that name replaces the name in the point. */
-int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
-		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
+				     struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
+				     struct err *e);
 
 /* ---- conflicts.c, hardware.c ---- */
 
@@ -327,11 +327,11 @@ void hardware_restore_version(const struct msgpack_object *definition, const str
 
 /* Finds which of the point's images, devices, nodes and zones are available in this cluster, and warns of the others.
  * Stores the result in changes->own, which is valid while @point is open. */
-int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
+[[nodiscard]] int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes);
 
 /* Finds the hardware, labels, addresses and privileges that the VM of @point cannot keep in this cluster. Adds them to
  * @changes and to the task's warning. */
-int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
+[[nodiscard]] int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes);
 /* Checks the addresses again after the leader has refused the VM's definition. If another VM has taken an address
  * meanwhile, updates @changes, clears the task's error and returns true: the caller should then retry. */
 bool conflicts_find_more(struct task *t, const struct opened_point *point, struct definition_changes *changes);
@@ -344,14 +344,14 @@ bool encrypted_disk(const struct msgpack_object *disk);
 bool encrypted_vm(const struct node *node, const struct store_vm *vm);
 /* [any] Returns -EINVAL if @definition has an encrypted disk but the cluster's encryption is not active. The error
  * message offers @remedy as an alternative. */
-int encrypted_check_cluster(const struct msgpack_object *definition, bool is_active, const char *remedy,
-			    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int encrypted_check_cluster(const struct msgpack_object *definition, bool is_active, const char *remedy,
+					  struct err *e);
 /* [loop] Sets the password of the task's built-in repository in @location, a struct repository_location. */
 int encrypted_password_cb(struct task *t, void *location);
 /* [loop] Returns -EINVAL if @vm has encrypted volumes, and @ready reports a repository with a publicly known
  * password. */
-int encrypted_check_repository(struct task *t, const struct store_vm *vm,
-			       const struct repository_ready *ready) KEDGE_MUST_CHECK;
+[[nodiscard]] int encrypted_check_repository(struct task *t, const struct store_vm *vm,
+					     const struct repository_ready *ready);
 
 /* ---- opened_point.c, restore.c, replace.c, drill.c, export.c: the bodies of jobs ---- */
 
@@ -363,37 +363,37 @@ struct opened_point {
 };
 
 /* Reads the description, the files and the definition of the task's point. */
-int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int point_open(struct task *t, struct opened_point *ret);
 /* The same for a standby, which holds the point @previous, or "". That spares it a listing of all packs (B11). */
-int point_open_after(struct task *t, const char *previous, struct opened_point *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int point_open_after(struct task *t, const char *previous, struct opened_point *ret);
 /* Reads the description and the files of the task's point into @ret, which the caller must close even after a failure.
  * A point with lost sectors is refused with -EINVAL, unless the job accepts data loss. */
-int point_show(struct task *t, struct operation *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int point_show(struct task *t, struct operation *ret);
 /* [any] Returns the disks that @point leaves out because of `backup: false`. */
 const struct skipped_disks *point_skipped(const struct opened_point *point);
 /* Frees what @point holds. */
 void point_close(struct opened_point *point);
 /* Stores the point's kernel and initrd on this node, and appends to @ret the commands that record them. Skips a file
  * whose digest is @kernel or @initrd, since the cluster already has that file. */
-int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
-		       struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int point_import_files(struct task *t, const struct opened_point *point, const char *kernel,
+				     const char *initrd, struct buf *ret);
 /* Copies the file @fd into this node's image directory, and appends to @ret the command that records the copy. */
-int restore_keep_file(struct task *t, int fd, const char *digest, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_keep_file(struct task *t, int fd, const char *digest, struct buf *ret);
 
 /* Defines the restored VM or volume, and locks its disks until they are filled. Both commit in one log entry, together
  * with the commands @files. */
-int restore_define(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
-		   const struct buf *files) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_define(struct task *t, const struct opened_point *point,
+				 const struct definition_changes *changes, const struct buf *files);
 
 /* Connects to this node's volume engine, and passes the socket to kedge-backup as the destination for @disk. */
-int restore_send_disk(struct operation *op, const struct repository_disk *disk) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_send_disk(struct operation *op, const struct repository_disk *disk);
 
 /* Creates the VM of the task's point, unless an earlier attempt has done so, and then calls restore_fill(). */
-int restore_vm(struct task *t, const struct definition_changes *changes) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_vm(struct task *t, const struct definition_changes *changes);
 /* Writes the point to the job's disks whose primary is this node, and marks them as filled by way of t->effect. Returns
  * -EREMOTE if other nodes have disks left to fill. @is_resumed means that an earlier attempt may have written to the
  * disks. */
-int restore_fill(struct task *t, bool is_resumed) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_fill(struct task *t, bool is_resumed);
 /* Runs a restore job: recreates a VM or a volume, or creates a copy of it. */
 int restore_run(struct task *t);
 /* Runs a rollback job: takes a safety snapshot, and overwrites the disks of the existing VM with the point. */
@@ -409,12 +409,12 @@ int export_run(struct task *t);
 
 /* Fetches the blocks that the volumes of an instant restore still lack, and adds the commands that mark the volumes as
  * complete to t->effect. Returns -EREMOTE if other nodes have volumes left to fetch. */
-int instant_fetch(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int instant_fetch(struct task *t);
 /* [any] Fills in @ret so that kedge-backup fetches disk number @position of the point into the volume @v. */
 void instant_describe_disk(size_t position, const struct store_volume *v, struct repository_disk *ret);
 /* [loop] Returns -EAGAIN if an instant restore is reading the repository @key. Nothing may then be deleted from the
  * repository (R10). */
-int instant_check_pin(const struct backups *b, const struct repository_key *key, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int instant_check_pin(const struct backups *b, const struct repository_key *key, struct err *e);
 
 /* ---- rollback_check.c ---- */
 
@@ -435,13 +435,13 @@ void backup_job_run(struct task *t);
 bool backup_job_writes(const char *kind);
 
 /* Waits until no restore job in the cluster is active or being cleaned up. */
-int backup_restores_await_end(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int backup_restores_await_end(struct task *t);
 /* Waits like backup_restores_await_end(), but ignores instant restores whose disks are already usable. */
-int backup_restores_await_use(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int backup_restores_await_use(struct task *t);
 
 /* Waits until only a few jobs of @kind are active, and then creates another one. Writes its ID to @ret_id. */
-int backup_job_start(struct task *t, const char *kind, const struct backup_job *job,
-		     char ret_id[NAME_BYTES_MAX]) KEDGE_MUST_CHECK;
+[[nodiscard]] int backup_job_start(struct task *t, const char *kind, const struct backup_job *job,
+				   char ret_id[NAME_BYTES_MAX]);
 
 /* ---- rebuild/ ---- */
 
@@ -486,8 +486,8 @@ struct chosen_point {
 
 /* Finds the one point that t->query selects. If @source is not NULL, that repository is searched instead of the
  * targets. Overwrites t->spec.source. */
-int points_select(struct task *t, const struct backup_source *source, struct chosen_point *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int points_select(struct task *t, const struct backup_source *source, struct chosen_point *ret);
 /* Replaces @point by the previous restore point of its repository. Returns PROTO_E_NOT_FOUND if there is none. */
-int points_step_back(struct task *t, struct chosen_point *point) KEDGE_MUST_CHECK;
+[[nodiscard]] int points_step_back(struct task *t, struct chosen_point *point);
 
 #endif

@@ -13,7 +13,7 @@
 #define BACKLOG_POLL    (100 * USEC_PER_MS)
 #define VERIFY_ATTEMPTS 5 /* the pauses between that many attempts add up to 30 s */
 
-static int warn_of_skipped_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int warn_of_skipped_cb(struct task *t, void *)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct store_vm *vm = node_find_vm(config->node, t->spec.source.vm);
@@ -33,7 +33,7 @@ static int take(struct task *t)
 									     : rc;
 }
 
-static int check_deleted_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_deleted_cb(struct task *t, void *)
 {
 	struct store_repository row;
 

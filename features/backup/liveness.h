@@ -22,7 +22,7 @@ struct liveness {
 };
 
 /* Updates @v from the VM's row in the store. Returns -EINVAL if the VM was deleted. */
-int liveness_refresh(struct task *t, struct liveness *v) KEDGE_MUST_CHECK;
+[[nodiscard]] int liveness_refresh(struct task *t, struct liveness *v);
 /* Returns whether a container's programs stay up and pass their health checks, or have completed. Call
  * liveness_refresh() first. */
 bool liveness_is_healthy(struct task *t, struct liveness *v);

@@ -24,7 +24,7 @@
 #define DRILL_GOAL       (15 * MINUTE)
 #define CHECK_GRACE      (2 * DAY) /* a verification or drill may have to queue behind other VMs */
 
-_Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
+static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
 
 /* ---- matching ---- */
 
@@ -273,7 +273,7 @@ const struct store_repository *backup_plan_row(const struct backup_plan *plan, c
 	const struct store_repository *row =
 		plan->n_rows ? bsearch(key, plan->rows, plan->n_rows, sizeof *plan->rows, compare_keys) : NULL;
 
-	_Static_assert(offsetof(struct store_repository, key) == 0, "see compare_keys()");
+	static_assert(offsetof(struct store_repository, key) == 0, "see compare_keys()");
 	return row ? row : &none;
 }
 

@@ -108,7 +108,7 @@ int repository_protect(struct task *t)
 
 /* ---- verification ---- */
 
-_Static_assert(VERIFIED_SLICES == REPOSITORY_SLICES, "the store records the slices that kedge-backup reads");
+static_assert(VERIFIED_SLICES == REPOSITORY_SLICES, "the store records the slices that kedge-backup reads");
 
 /* Verifies @percent of the data, beginning at slices->first, and sets slices->count to the number of slices read. If it
  * fails while the owner has changed the repository, it runs once more: points that a concurrent prune deletes would
@@ -282,7 +282,7 @@ static int collect_once(struct task *t, const char *point, struct repository_res
 	return rc;
 }
 
-static int stop_writing_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int stop_writing_cb(struct task *t, void *)
 {
 	t->is_writer = false;
 	return 0;
@@ -290,7 +290,7 @@ static int stop_writing_cb(struct task *t, void *arg KEDGE_UNUSED)
 
 /* Makes the task the repository's writer again after a pause. Returns -EREMOTE, which restarts the job, if another
  * writer has claimed the repository or is running. */
-static int resume_writing_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int resume_writing_cb(struct task *t, void *)
 {
 	struct store_repository row;
 	bool is_owner = store_repository(t->backups->config.store, &t->spec.source.key, &row) && row.gen == t->gen;

@@ -388,7 +388,7 @@ static int fill_disks(struct task *t, struct fill *fill)
 	return fill->has_others ? -EREMOTE : 0;
 }
 
-static int check_turn_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_turn_cb(struct task *t, void *)
 {
 	return !t->spec.instant && restore_must_wait(t->backups, &t->job, t->spec.source.key.target) ? -EREMOTE : 0;
 }
@@ -503,7 +503,7 @@ static int take_skipping_lost(struct task *t, const char *name)
 
 /* Adds a remedy to the error of a failed safety snapshot. An isolated VM is evidence, so it cannot skip the
  * snapshot. */
-static int explain_unsaved_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int explain_unsaved_cb(struct task *t, void *)
 {
 	if (store_is_isolated(t->backups->config.store, t->spec.source.vm))
 		return err_wrap(&t->error, -EINVAL,

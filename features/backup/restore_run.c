@@ -6,7 +6,7 @@
 
 /* Warns if the copy is connected although its original is isolated, or if it has its original's TPM keys. A copy keeps
  * the TPM, because its disks may be encrypted with those keys. */
-static int warn_of_copy_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int warn_of_copy_cb(struct task *t, void *)
 {
 	struct buf spec = {0};
 	struct unpack u = {0};
@@ -28,7 +28,7 @@ static int warn_of_copy_cb(struct task *t, void *arg KEDGE_UNUSED)
 }
 
 /* Warns if the restored disks begin with fewer replicas than wanted, because a node is unavailable. */
-static int warn_of_replicas_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int warn_of_replicas_cb(struct task *t, void *)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct store_vm *vm = node_find_vm(config->node, t->spec.name[0] ? t->spec.name : t->spec.source.vm);

@@ -159,7 +159,7 @@ static void watch(const struct backups *b, struct task *t, usec_t now)
 
 /* ---- proposals to the leader: one at a time, and without retries, because the next step decides again ---- */
 
-static void proposed_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
+static void proposed_cb(void *ctx, const struct reply *)
 {
 	struct backups *b = ctx;
 

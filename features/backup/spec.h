@@ -31,10 +31,10 @@ struct backup_source {
 };
 
 /* Whether a restore encrypts the volumes that it creates: like the originals, always or never. */
-enum backup_encryption { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
+enum backup_encryption : uint32_t { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
 
 /* Whether the VM runs while its disks are being restored: no, if it was running at the backup, or in any case. */
-enum backup_instant { BACKUP_NOT_INSTANT, BACKUP_INSTANT_IF_IT_RAN, BACKUP_INSTANT_START };
+enum backup_instant : uint32_t { BACKUP_NOT_INSTANT, BACKUP_INSTANT_IF_IT_RAN, BACKUP_INSTANT_START };
 
 /* The characters in backup_job.disks. DISK_RESTORED is a disk that was already restored as a separate volume, and
  * DISK_BLANK stays empty. DISK_FIRST + N is restored from disk N of the job's point. */
@@ -53,8 +53,8 @@ struct backup_job {
 	uint64_t boot_timeout;
 	uint32_t site_action; /* enum site_action; source.vm then names a recovery plan, and @point selects points */
 	bool no_start;
-	uint32_t encryption; /* an enum backup_encryption */
-	bool with_access;    /* a rebuild also restores the objects that grant access */
+	enum backup_encryption encryption;
+	bool with_access; /* a rebuild also restores the objects that grant access */
 	bool ignores_policies;
 	/* For a restore within a rebuild: the configuration's point and its target. That point records whether the VM
 	 * is protected and isolated (FEATURE_EVIDENCE). */
@@ -66,7 +66,7 @@ struct backup_job {
 	/* @stack is the only stack that a rebuild restores. @drill is JOB.ATTEMPT of the stack's drill for which a
 	 * restore creates a copy. Both need FEATURE_STACK_RECOVERY. */
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
-	uint32_t instant; /* an enum backup_instant; needs FEATURE_INSTANT_RESTORE */
+	enum backup_instant instant; /* needs FEATURE_INSTANT_RESTORE */
 };
 
 extern const struct message_type backup_job_type; /* only for decoding; encode with backup_job_encode() */

@@ -48,7 +48,7 @@ void compose_define_all(struct compose *c, const char *file, const char *text);
 /* Merge a file into the earlier ones. */
 void compose_add(struct compose *c, const char *file, const char *text);
 /* Fill @documents and @notes. 0, or -EINVAL with @error. */
-int compose_convert(struct compose *c) KEDGE_MUST_CHECK;
+[[nodiscard]] int compose_convert(struct compose *c);
 /* The keys `name`, `documents` and `left_out`. */
 json_t *compose_result(struct compose *c);
 void compose_free(struct compose *c);

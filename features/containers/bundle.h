@@ -34,6 +34,6 @@ struct bundle_entry {
 	char path[];
 };
 
-_Static_assert(sizeof(struct bundle_entry) == 72 && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the stored layout");
+static_assert(sizeof(struct bundle_entry) == 72 && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the stored layout");
 
 #endif

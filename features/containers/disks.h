@@ -26,7 +26,7 @@ struct container_supply {
  * volume-size for them. */
 bool container_keep_volumes(struct vm_container *c, const struct vm_container *old, bool is_in_stack);
 /* @vm has its digests. */
-int container_complete_disks(struct vm_spec *vm, const struct container_supply *supply, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_complete_disks(struct vm_spec *vm, const struct container_supply *supply, struct err *e);
 /* The only fields that an added disk takes from the first one, with spaces around each. It needs the same nodes. The
  * cluster encrypts the new disks of a container that @exists like its others. */
 const char *container_disk_inherits(bool exists);

@@ -117,7 +117,7 @@ static void commit_cb(uv_work_t *work)
 
 	if (enc->config.can_convert(enc->config.ctx, &t->error) == 0 &&
 	    storage_key_cache(enc->config.dir, enc->key, &t->error) == 0)
-		(void)!unlock_write(enc->config.dir, &enc->file, &t->error);
+		(void)unlock_write(enc->config.dir, &enc->file, &t->error);
 	enc->is_encrypted = storage_is_encrypted(enc->config.dir);
 }
 

@@ -63,7 +63,7 @@ int slot_ask(const char *dir, const struct unlock_slot *slot, const struct keys_
 		if (until == now)
 			return rc;
 		if (has_marker)
-			(void)!file_replace(marker, &until, sizeof until, 0600, NULL);
+			(void)file_replace(marker, &until, sizeof until, 0600, NULL);
 	}
 	if (until == USEC_INFINITY)
 		return err_set(e, -EKEYREJECTED, "key provider %s: rejected the PIN; next attempt after a reboot",

@@ -8,7 +8,7 @@
 
 /* [worker] As keys_unwrap(), but after a rejection the slot is not tried for 20 minutes, or with a PIN during this boot
  * (U4). */
-int slot_ask(const char *dir, const struct unlock_slot *slot, const struct keys_options *o,
-	     uint8_t ret[UNLOCK_KEY_BYTES], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int slot_ask(const char *dir, const struct unlock_slot *slot, const struct keys_options *o,
+			   uint8_t ret[UNLOCK_KEY_BYTES], struct err *e);
 
 #endif

@@ -36,14 +36,14 @@ void unlock_content_free(struct unlock_content *content);
 
 /* Split @key into new shares and append the file, after checking that every slot yields @key. -EINVAL: the public
  * recovery key is unusable. */
-int unlock_encode(const struct unlock_content *content, const uint8_t key[UNLOCK_KEY_BYTES], struct buf *ret,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int unlock_encode(const struct unlock_content *content, const uint8_t key[UNLOCK_KEY_BYTES],
+				struct buf *ret, struct err *e);
 /* False if any byte is damaged, or if the file belongs to another key. */
 bool unlock_decode(const struct buf *file, const uint8_t key[UNLOCK_KEY_BYTES], struct unlock_content *ret);
 
 /* [worker] Read or atomically replace the file of the data directory @dir. */
-int unlock_read(const char *dir, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
-int unlock_write(const char *dir, const struct buf *file, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int unlock_read(const char *dir, struct buf *ret, struct err *e);
+[[nodiscard]] int unlock_write(const char *dir, const struct buf *file, struct err *e);
 
 /* ---- opening the file without the storage key, group by group ---- */
 
@@ -55,7 +55,7 @@ struct unlock_reader {
 };
 
 /* @file must outlive the reader, which must be closed also after a failure. -EBADMSG, -EPROTONOSUPPORT. */
-int unlock_reader_open(struct unlock_reader *r, const struct buf *file, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int unlock_reader_open(struct unlock_reader *r, const struct buf *file, struct err *e);
 void unlock_reader_close(struct unlock_reader *r);
 /* The slots of the next group, without keys and digests. A damaged slot has an empty blob. */
 void unlock_reader_slots(const struct unlock_reader *r, struct unlock_group *ret);

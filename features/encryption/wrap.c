@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(KEYS_SHARE_BYTES == UNLOCK_KEY_BYTES, "providers wrap slot keys");
+static_assert(KEYS_SHARE_BYTES == UNLOCK_KEY_BYTES, "providers wrap slot keys");
 
 /* The work with one provider. */
 struct attempt {

@@ -22,8 +22,8 @@ static unsigned copy_key(const struct channel *c, unsigned char *ret, unsigned s
 	return fleet_is_key(c->key) && OPENSSL_hexstr2buf_ex(ret, size, &n, c->key, '\0') ? (unsigned)n : 0;
 }
 
-static unsigned client_cb(SSL *tls, const char *hint KEDGE_UNUSED, char *identity, unsigned identity_size,
-			  unsigned char *key, unsigned size)
+static unsigned client_cb(SSL *tls, const char *, char *identity, unsigned identity_size, unsigned char *key,
+			  unsigned size)
 {
 	const struct channel *c = SSL_get_app_data(tls);
 

@@ -15,7 +15,7 @@ struct fleet_process {
 };
 
 /* @mode is "hub" or "site". @dir only identifies the node in process listings. */
-int fleet_process_start(struct fleet_process *p, const char *mode, const char *dir, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int fleet_process_start(struct fleet_process *p, const char *mode, const char *dir, struct err *e);
 /* Call it until @pid is 0. */
 void fleet_process_stop(struct fleet_process *p);
 

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-_Static_assert(FLEET_ROLLOUTS_MAX <= 64, "a rollout has a bit for each other");
+static_assert(FLEET_ROLLOUTS_MAX <= 64, "a rollout has a bit for each other");
 
 /* The order of keys is no difference. */
 static uint64_t digest_of(const struct msgpack_object *o)

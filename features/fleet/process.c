@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-_Static_assert(FLEET_STREAM_FD == STDIN_FILENO, "the stream is the helper's socket");
+static_assert(FLEET_STREAM_FD == STDIN_FILENO, "the stream is the helper's socket");
 
 int fleet_process_start(struct fleet_process *p, const char *mode, const char *dir, struct err *e)
 {

@@ -62,7 +62,7 @@ enum fleet_message {
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
 /* Of a refusal. An earlier release leaves it unknown. */
-enum fleet_cause { FLEET_CAUSE_UNKNOWN, FLEET_CAUSE_OTHER, FLEET_CAUSE_VALUE };
+enum fleet_cause : uint32_t { FLEET_CAUSE_UNKNOWN, FLEET_CAUSE_OTHER, FLEET_CAUSE_VALUE };
 
 /* ---- between a hub and a site ---- */
 
@@ -141,7 +141,7 @@ struct fleet_result {
 	uint32_t outcome;
 	char text[ANSWER_BYTES_MAX];
 	bool wants_permit;
-	uint32_t cause; /* enum fleet_cause */
+	enum fleet_cause cause;
 	uint64_t applied,
 		applied_revision; /* fleet_documents_id() of what was last applied, and the revision of its offer */
 	uint64_t held;            /* the revision of the offer that the site has in memory */

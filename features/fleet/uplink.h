@@ -67,7 +67,7 @@ struct task {
 bool uplink_keep_connected(struct uplink *u);
 /* Begin a new enrolment if the token has changed. */
 void uplink_prepare(struct uplink *u);
-_Noreturn void uplink_run(void);
+[[noreturn]] void uplink_run(void);
 
 /* uplink_io.c. The process exits when kedged closes the link, or the fleet link names another hub. */
 void uplink_pump(struct uplink *u);
@@ -123,7 +123,7 @@ enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struc
 void uplink_take_witness(struct uplink *u, const struct fleet_witness *w);
 
 /* witness_host.c */
-_Noreturn void witness_host_run(const char *dir);
+[[noreturn]] void witness_host_run(const char *dir);
 void witness_host_save(const struct uplink *u);
 
 /* uplink_rollouts.c: judge the soaking rollouts by @status, and apply the next offer. True: call it again soon. */

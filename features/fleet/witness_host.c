@@ -32,7 +32,7 @@ struct host {
 	size_t n;
 };
 
-static _Noreturn void give_up(const struct err *e)
+[[noreturn]] static void give_up(const struct err *e)
 {
 	log_error(FLEET_PROGRAM ": %s", e->text);
 	exit(EXIT_FAILURE);

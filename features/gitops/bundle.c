@@ -92,7 +92,7 @@ static int read_seed(const void *ctx, const char *key, const char *path, struct 
 	return rc;
 }
 
-static const char *no_digest(const void *ctx KEDGE_UNUSED, const char *path KEDGE_UNUSED)
+static const char *no_digest(const void *, const char *)
 {
 	return NULL;
 }

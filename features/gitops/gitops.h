@@ -46,13 +46,12 @@ struct gitops_tree {
 };
 
 /* [worker] Pack the documents in @directory as one array for the method apply. Returns their number, or -EINVAL. */
-int gitops_bundle(const struct gitops_tree *tree, const char *directory, struct buf *ret,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int gitops_bundle(const struct gitops_tree *tree, const char *directory, struct buf *ret, struct err *e);
 
 /* [worker] working_copy.c: the same for a local directory, whose tree starts at the nearest ancestor with .git.
  * @ret_below: its path in that tree; empty if there is no such ancestor. */
-int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX],
-			    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX],
+					  struct err *e);
 
 /* [worker] The name of the repository from which the checkout around @path was cloned, or empty. */
 void gitops_checkout_name(const char *path, char ret[PATH_BYTES_MAX]);

@@ -21,7 +21,7 @@
 #define NICENESS     2            /* more would starve git into its timeouts on a busy node */
 #define OPEN_MAX_FTW 8
 
-static void cancel(int number KEDGE_UNUSED)
+static void cancel(int)
 {
 	git_cancel = true;
 }
@@ -34,8 +34,7 @@ static void limit_resources(void)
 	(void)setrlimit(RLIMIT_FSIZE, &(struct rlimit){GIT_PACK_BYTES_MAX, GIT_PACK_BYTES_MAX});
 }
 
-static int remove_entry(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-			struct FTW *at KEDGE_UNUSED)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
 	(void)remove(path);
 	return 0;

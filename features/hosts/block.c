@@ -30,7 +30,7 @@ struct finding {
 	char type[NAME_BYTES_MAX], label[NAME_BYTES_MAX], uuid[NAME_BYTES_MAX], use[REASON_BYTES_MAX];
 	char group[NAME_BYTES_MAX], group_id[BLOCK_GROUP_BYTES];
 };
-_Static_assert(sizeof(struct finding) <= PIPE_BUF, "all disks share one pipe");
+static_assert(sizeof(struct finding) <= PIPE_BUF, "all disks share one pipe");
 
 void block_attribute(const char *directory, const char *name, char ret[NAME_BYTES_MAX])
 {

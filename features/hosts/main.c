@@ -175,7 +175,7 @@ struct contents {
 };
 
 /* A named pool, a default pool, a data directory, or a node's system disk. */
-static int contents_cb(void *ctx, const char *root, struct err *e KEDGE_UNUSED)
+static int contents_cb(void *ctx, const char *root, struct err *)
 {
 	static const char *const signs[] = {
 		POOL_MARKER,        ".kedge-pool",          ".snapshots-owner",        "kedge.conf",

@@ -15,7 +15,7 @@
 #define IDENTITY_USER_BYTES_MAX    (PRINCIPAL_BYTES_MAX - NAME_BYTES_MAX)
 #define IDENTITY_SUBJECT_BYTES_MAX 256
 
-enum identity_groups { IDENTITY_GROUPS_LISTED, IDENTITY_GROUPS_MISSING, IDENTITY_GROUPS_OVERAGE };
+enum identity_groups : uint32_t { IDENTITY_GROUPS_LISTED, IDENTITY_GROUPS_MISSING, IDENTITY_GROUPS_OVERAGE };
 
 /* What a provider said about a user. It has no pointers. In the lists, each entry ends with a newline. */
 struct identity {
@@ -24,8 +24,8 @@ struct identity {
 	char user[IDENTITY_USER_BYTES_MAX];
 	char groups[8192];
 	char app_roles[2048];
-	char methods[512];     /* of authentication: the values of the MFA claim */
-	uint32_t groups_state; /* enum identity_groups */
+	char methods[512]; /* of authentication: the values of the MFA claim */
+	enum identity_groups groups_state;
 	/* Both are empty in what was stored before FEATURE_STABLE_PEOPLE. */
 	char subject[IDENTITY_SUBJECT_BYTES_MAX]; /* the SID or the claim sub, which a rename does not change */
 	char alias[IDENTITY_TEXT_BYTES_MAX];      /* the user principal name or the email address, if there is one */
@@ -44,8 +44,8 @@ void identity_provider_bind(struct identity_provider *p);
 bool identity_provider_is_oidc(const struct identity_provider *p);
 
 /* [any] An identity without groups. PROTO_E_DENIED: @user is empty, too long or not printable. */
-int identity_init(const struct identity_provider *p, const char *user, struct identity *ret,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int identity_init(const struct identity_provider *p, const char *user, struct identity *ret,
+				struct err *e);
 
 /* [any] Set the lists from strings of any length with one entry per line. If a list does not fit, the entries that the
  * provider's rules and MFA values name are kept first. */
@@ -70,8 +70,8 @@ bool identity_name_equals(const char *a, const char *b);
 bool identity_is_called(const struct identity_provider *p, const struct identity *id, const char *name);
 
 /* [any] Does @p still accept @id, from the IP address @source? PROTO_E_DENIED, with the reason in @e. */
-int identity_check(const struct identity_provider *p, const struct identity *id, const char *source,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int identity_check(const struct identity_provider *p, const struct identity *id, const char *source,
+				 struct err *e);
 
 /* [any] Does @rule, one of those of @p, give its role to @id at @source? */
 bool identity_rule_applies(const struct identity_provider *p, const struct identity_rule *rule,

@@ -18,8 +18,8 @@ struct identity_runs {
 };
 
 /* Takes over @input, which becomes WORKER_INPUT_FD and is wiped. @done is called once, later, unless this fails. */
-int identity_run(struct identity_runs *all, const char *kind, struct buf *input, identity_run_done done, void *ctx,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int identity_run(struct identity_runs *all, const char *kind, struct buf *input, identity_run_done done,
+			       void *ctx, struct err *e);
 
 /* Make all runs fail soon. */
 void identity_runs_cancel(struct identity_runs *all);

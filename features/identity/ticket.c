@@ -68,7 +68,7 @@ void identity_challenge(const char *verifier, char ret[IDENTITY_DERIVED_BYTES])
 bool identity_ticket_open(const uint8_t key[IDENTITY_TICKET_KEY_BYTES], const char *ticket, usec_t now,
 			  struct identity_ticket *ret)
 {
-	_Static_assert(sizeof ret->provider == 64 && sizeof ret->redirect_uri == 288, "the widths below");
+	static_assert(sizeof ret->provider == 64 && sizeof ret->redirect_uri == 288, "the widths below");
 	*ret = (struct identity_ticket){0};
 	if (sscanf(ticket, "%*s %*s %63s %287s", ret->provider, ret->redirect_uri) != 2 ||
 	    strtoull(ticket, NULL, 10) <= now)

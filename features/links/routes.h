@@ -6,8 +6,8 @@
 #include "base/base.h"
 
 /* Let the interface of node @self accept its peers' packets, whichever way the route to them points. */
-int route_prepare_link(const char *name, node_id_t self, bool brings_up, struct err *e) KEDGE_MUST_CHECK;
-int route_prepare_lan(const char *name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int route_prepare_link(const char *name, node_id_t self, bool brings_up, struct err *e);
+[[nodiscard]] int route_prepare_lan(const char *name, struct err *e);
 void route_release_link(const char *name, node_id_t self);
 
 #endif

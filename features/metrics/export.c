@@ -4,8 +4,7 @@
 
 #include <stdlib.h>
 
-struct export
-{
+struct export {
 	struct task task;
 	struct request *request;
 	const struct metrics_filter *filter;

@@ -18,7 +18,7 @@ enum family { FAMILIES(FAMILY_ID) };
 static const struct metric families[] = {FAMILIES(FAMILY_ROW){0}};
 static struct registry registry;
 
-_Static_assert(METRIC_LABELS_MAX == PUSH_LABELS_MAX, "every label can be pushed");
+static_assert(METRIC_LABELS_MAX == PUSH_LABELS_MAX, "every label can be pushed");
 
 static void register_table(const struct metric *table)
 {

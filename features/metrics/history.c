@@ -23,7 +23,7 @@
 #define DAY_SEC     86400u
 #define PEAK        "/peak"
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the files are little-endian");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the files are little-endian");
 
 struct header {
 	uint32_t magic, version;
@@ -37,7 +37,7 @@ struct record {
 	uint32_t crc;
 };
 
-_Static_assert(sizeof(struct header) == 24 && sizeof(struct record) == 40, "see docs/internals/disk-format.md");
+static_assert(sizeof(struct header) == 24 && sizeof(struct record) == 40, "see docs/internals/disk-format.md");
 
 struct tier {
 	const char *prefix;
@@ -207,7 +207,7 @@ static bool reaches(const struct history_mean *mean, float least)
 	return false;
 }
 
-static void forget_if_short(struct history_mean *waits, const struct history_mean *object KEDGE_UNUSED)
+static void forget_if_short(struct history_mean *waits, const struct history_mean *)
 {
 	if (!reaches(waits, HISTORY_WAIT_MIN))
 		*waits = (struct history_mean){0};

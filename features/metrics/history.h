@@ -77,11 +77,11 @@ struct history_range history_range_between(uint64_t now_sec, uint64_t from_sec, 
 bool history_range_is_valid(const struct history_range *range);
 
 /* [worker] Store the minute that begins at @start_sec. */
-int history_append(const struct history *h, uint64_t start_sec, const struct history_table *t,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int history_append(const struct history *h, uint64_t start_sec, const struct history_table *t,
+				 struct err *e);
 
 /* [worker] Derive the missing hours before @now_sec from their minutes, and delete the files that are too old. */
-int history_maintain(const struct history *h, uint64_t now_sec, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int history_maintain(const struct history *h, uint64_t now_sec, struct err *e);
 
 /* [worker] Add what is stored of @key to @means, one for each point of @range. */
 void history_read(const struct history *h, uint64_t key, const struct history_range *range, struct history_mean *means);
@@ -90,6 +90,6 @@ void history_read_peaks(const struct history *h, uint64_t key, const struct hist
 			struct history_mean *peaks);
 
 /* [worker] Replace the file @path atomically, without a sync. */
-int history_replace_file(const char *path, const struct buf *content, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int history_replace_file(const char *path, const struct buf *content, struct err *e);
 
 #endif

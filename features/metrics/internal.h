@@ -115,7 +115,7 @@ void metrics_send_frame(struct metrics *m, node_id_t to, const struct buf *frame
 /* Is the leader known, and does a majority confirm it? */
 bool metrics_has_quorum(const struct metrics *m);
 /* [worker] Create the directory, and check that its disk has free space to spare. */
-int metrics_prepare_write(const struct metrics *m, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int metrics_prepare_write(const struct metrics *m, struct err *e);
 
 /* The last report of @node. False: there is none that is current. */
 bool metrics_report_of(const struct metrics *m, node_id_t node, struct report *ret);

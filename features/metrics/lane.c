@@ -17,7 +17,7 @@ static void run_cb(uv_work_t *work)
 }
 
 /* done() may free the lane together with its last task. */
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct lane *lane = CONTAINER_OF(work, struct lane, work);
 	struct task *t = lane->first;

@@ -21,8 +21,8 @@
 #define TOKEN_MARGIN  120u                /* seconds before it expires, a token is replaced */
 #define TOKEN_SEC_MAX 86400u
 
-_Static_assert(METRICS_TARGET_TEXT_BYTES_MAX == PUSH_TEXT_BYTES_MAX, "fields are copied as a whole");
-_Static_assert(LABELS_MAX + 3 <= PUSH_EXTERNAL_MAX, "cluster, instance and job are added");
+static_assert(METRICS_TARGET_TEXT_BYTES_MAX == PUSH_TEXT_BYTES_MAX, "fields are copied as a whole");
+static_assert(LABELS_MAX + 3 <= PUSH_EXTERNAL_MAX, "cluster, instance and job are added");
 
 /* While its lane is busy, the worker thread owns everything from @spec on. */
 struct target {

@@ -245,7 +245,7 @@ static int compare_keys(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-_Static_assert(offsetof(struct view_vm, name) == 0 && offsetof(struct view_volume, id) == 0, "see compare_keys()");
+static_assert(offsetof(struct view_vm, name) == 0 && offsetof(struct view_volume, id) == 0, "see compare_keys()");
 
 struct view_vm *view_find_vm(const struct view *v, const char *name)
 {

@@ -12,9 +12,9 @@
 #define VMS_IN_TITLE 3
 #define VMS_IN_TEXT  30
 
-static const char *const status_names[] = {
-	[NOTICE_FIRING] = "firing",       [NOTICE_RESOLVED] = "resolved", [NOTICE_TEST] = "test",
-	[NOTICE_HEARTBEAT] = "heartbeat", [NOTICE_INCIDENT] = "incident", [NOTICE_SUMMARY] = "summary"};
+static const char *const status_names[] = {[NOTICE_FIRING] = "firing",     [NOTICE_RESOLVED] = "resolved",
+					   [NOTICE_TEST] = "test",         [NOTICE_HEARTBEAT] = "heartbeat",
+					   [NOTICE_INCIDENT] = "incident", [NOTICE_SUMMARY] = "summary"};
 
 static const char *severity_name(const struct notice_alert *a)
 {

@@ -65,7 +65,7 @@ void ledger_table_add(struct ledger_table *t, const struct ledger_row *row, uint
 void ledger_open(struct ledger *l, const char *dir, uint64_t now_sec);
 /* Account for the time since the last call, at the @rates per second. */
 void ledger_advance(struct ledger *l, uint64_t now_sec, const struct ledger_table *rates, bool is_shut_down);
-int ledger_save(struct ledger *l, bool syncs, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int ledger_save(struct ledger *l, bool syncs, struct err *e);
 /* A missing or damaged day is empty. free() its rows. */
 void ledger_read(struct ledger *l, uint32_t day, struct ledger_day *ret);
 

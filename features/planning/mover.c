@@ -144,7 +144,7 @@ static bool is_obsolete(struct metrics *m, const char *name)
 	       (vm->owner == home.node && !migration_is_active(&vm->migration));
 }
 
-static void tidied_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void tidied_cb(void *, int, const struct store_result *)
 {
 }
 

@@ -27,7 +27,7 @@ void planning_usage(struct metrics *m, struct request *r, const struct usage_que
 /* Leader only. */
 void planning_balance(struct metrics *m, struct request *r);
 /* Leader only: make the recommended moves until there are none, or stop that. */
-int planning_apply_moves(struct metrics *m, bool applies, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int planning_apply_moves(struct metrics *m, bool applies, struct err *e);
 /* NULL unless this node is the leader. */
 struct balance_advice *planning_advice(struct metrics *m);
 

@@ -32,7 +32,7 @@ struct trend_errors {
 };
 
 /* False: the history is too short. */
-bool trend_fit(const float *values, size_t n, struct trend *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool trend_fit(const float *values, size_t n, struct trend *ret);
 
 /* @ahead is 0 for the hour that follows the series. Never negative. */
 struct trend_value trend_at(const struct trend *t, size_t ahead);

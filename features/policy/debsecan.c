@@ -49,8 +49,7 @@ static int run(const char *const *argv, struct buf *ret, struct err *e)
 	return rc ? err_set(e, PROTO_E_UNREACHABLE, "%s failed: %.200s", argv[0], text_line((char *)ret->data)) : 0;
 }
 
-static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-		     struct FTW *at KEDGE_UNUSED)
+static int remove_cb(const char *path, const struct stat *, int, struct FTW *)
 {
 	return remove(path);
 }

@@ -25,16 +25,16 @@ struct debsecan {
 	struct buf feeds;           /* the outcome for each release that was tried */
 };
 
-int debsecan_open(struct debsecan *d, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int debsecan_open(struct debsecan *d, struct err *e);
 void debsecan_close(struct debsecan *d);
 
 /* Append its output for the contents of os-release with /proc/version, and of dpkg's status file, as a string. */
-int debsecan_run(struct debsecan *d, const char *release, const char *status, struct buf *ret,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int debsecan_run(struct debsecan *d, const char *release, const char *status, struct buf *ret,
+			       struct err *e);
 
 /* Fails if the last run does not prove that there are no further findings: @feed is too old, or the release is out of
  * support. */
-int debsecan_check_age(const struct debsecan *d, const struct debsecan_version *feed, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int debsecan_check_age(const struct debsecan *d, const struct debsecan_version *feed, struct err *e);
 
 /* The next finding in that output, or NULL. It reads "CVE-2030-1234 PACKAGE (fixed, high urgency)". */
 char *debsecan_next(char **output);

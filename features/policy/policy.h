@@ -32,8 +32,8 @@ const struct policy_exemption *policy_exemption_of(const struct policy_spec *p, 
 bool policy_is_met(const struct policy_spec *p, const struct policy_object *o, struct buf *ret);
 
 /* PROTO_E_DENIED if @p refuses the change. A violation that @old has already is no reason. */
-int policy_admit(const struct policy_spec *p, const struct policy_object *old, const struct policy_object *o,
-		 usec_t wall, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int policy_admit(const struct policy_spec *p, const struct policy_object *old,
+			       const struct policy_object *o, usec_t wall, struct err *e);
 
 /* ---- defaults.c ---- */
 

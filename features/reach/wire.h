@@ -17,7 +17,7 @@ struct wire {
 };
 
 /* On failure, the wire needs no closing. */
-int wire_open(struct wire *w, const char *device, const char *mac, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int wire_open(struct wire *w, const char *device, const char *mac, struct err *e);
 void wire_close(struct wire *w);
 
 /* The frame passes the NIC's inbound rules. Its MAC addresses are filled in. */

@@ -13,7 +13,7 @@
 #define SCAN_RECORD_BYTES_MAX  (REASON_BYTES_MAX + 96) /* without its text */
 #define SCAN_FINDINGS_MAX      20                      /* that are listed for one system */
 
-_Static_assert((VMS_MAX + NODES_MAX) * SCAN_RECORD_BYTES_MAX < SCAN_RESULTS_BYTES_MAX, "every system has a result");
+static_assert((VMS_MAX + NODES_MAX) * SCAN_RECORD_BYTES_MAX < SCAN_RESULTS_BYTES_MAX, "every system has a result");
 
 /* Debian rates only a part of the vulnerabilities. */
 enum severity { SEVERITY_HIGH, SEVERITY_MEDIUM, SEVERITY_UNRATED, SEVERITY_LOW, SEVERITIES };

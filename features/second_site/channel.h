@@ -35,11 +35,11 @@ struct channel {
 /* [loop] Returns the channel for @target and @peer whose task runs @run (channel_read or channel_write), or NULL. */
 struct channel *channel_find(const struct backups *b, task_run run, const char *target, const char *peer);
 /* [loop] Returns -ECANCELED if the channel was cancelled or this node is no longer the leader, and otherwise 0. */
-int channel_check(struct channel *c) KEDGE_MUST_CHECK;
+[[nodiscard]] int channel_check(struct channel *c);
 /* Has kedge-backup perform @action, an enum repository_action, on the heartbeat with @number. A write sends
  * c->heartbeat, and a read replaces it; both store the heartbeat's number in c->number. Returns the `is_found` of the
  * answer (0 or 1), or a negative error. */
-int channel_step(struct channel *c, uint32_t action, uint64_t number) KEDGE_MUST_CHECK;
+[[nodiscard]] int channel_step(struct channel *c, uint32_t action, uint64_t number);
 /* Sleeps until the boot time @end, or until *@is_interrupted is not 0. That pointer may be NULL. Returns 0, or
  * -ECANCELED if the task is cancelled. */
 int channel_sleep(struct channel *c, usec_t end, const _Atomic usec_t *is_interrupted);

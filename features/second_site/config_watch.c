@@ -43,7 +43,7 @@ bool site_has_other_peer(struct store *store, const char *plan, const char *peer
 	return differs;
 }
 
-static int has_notes_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int has_notes_cb(struct task *t, void *)
 {
 	return store_level(t->backups->config.store) >= FEATURE_SITE_NOTES ? CALL_YES : 0;
 }
@@ -211,7 +211,7 @@ static int sync_configuration(struct config_watch *c)
 	return rc;
 }
 
-static int end_cb(struct task *t KEDGE_UNUSED, void *arg)
+static int end_cb(struct task *, void *arg)
 {
 	((struct config_watch *)arg)->is_busy = false;
 	return 0;

@@ -46,9 +46,9 @@ bool define_is_sibling(const struct standby_sync *p, const char *vm, struct site
 
 /* [loop] Chooses a volume for each disk of the new definition, and appends the commands that rename volumes whose names
  * are needed (S10). */
-int disks_choose(struct local *local) KEDGE_MUST_CHECK;
+[[nodiscard]] int disks_choose(struct local *local);
 /* Returns -EINVAL if an encrypted disk would be stored unencrypted here and the plan does not allow that. */
-int disks_check_encryption(const struct local *local) KEDGE_MUST_CHECK;
+[[nodiscard]] int disks_check_encryption(const struct local *local);
 /* Packs the `disks` field of a standby VM, with the chosen volumes. */
 void disks_pack(const struct local *local, struct pack *p);
 /* Packs the fields of a standby that is a single volume. */

@@ -36,7 +36,7 @@ bool sites_must_share_link(const struct task *t);
 
 /* Commits the replication status (`sending`) in the row of the task's member. A @chain or @current of 0, or an @error
  * of NULL, leaves that field unchanged. */
-int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *error) KEDGE_MUST_CHECK;
+[[nodiscard]] int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *error);
 
 /* ---- senders.c ---- */
 
@@ -67,7 +67,7 @@ void senders_await(struct task *t, const struct repository_delta *place);
 
 /* Applies the deltas that are already on the target. With @stops_at_point, it stops once the disks are newer than the
  * backup p->newest. Returns -ECANCELED if the row, its request or the primary has changed meanwhile. */
-int follow_catch_up(struct standby_sync *p, bool stops_at_point) KEDGE_MUST_CHECK;
+[[nodiscard]] int follow_catch_up(struct standby_sync *p, bool stops_at_point);
 /* Applies deltas as they arrive. Returns when a delta is overdue or announces a new backup, which may have a new
  * definition. After a failed update, it also returns after the plan's interval, so that the update is retried. Errors
  * are left for the next sync pass to report. */
@@ -79,11 +79,11 @@ void follow_read_place(const struct standby_sync *p, struct repository_delta *re
 
 /* Calls update_standby(), unless deltas have already brought the disks beyond the backup p->point. In that case, only
  * the backup's definition is applied (D3). */
-int update_unless_passed(struct standby_sync *p) KEDGE_MUST_CHECK;
+[[nodiscard]] int update_unless_passed(struct standby_sync *p);
 /* Writes the deltas that @op has fetched to the standby's disks, and commits the new position (D4). These are the
  * deltas after the number @after, up to and including @delta. An error of the last update from a backup stays in the
  * row, because deltas do not correct it. */
-int update_by_deltas(struct standby_sync *p, struct operation *op, uint64_t after,
-		     const struct repository_delta *delta) KEDGE_MUST_CHECK;
+[[nodiscard]] int update_by_deltas(struct standby_sync *p, struct operation *op, uint64_t after,
+				   const struct repository_delta *delta);
 
 #endif

@@ -31,7 +31,7 @@ struct heartbeat {
 /* Appends the encoded header and entries of @h to @ret. */
 void heartbeat_encode(const struct heartbeat *h, struct buf *ret);
 /* Decodes the @n bytes at @p, and replaces the content of @ret. Returns -EBADMSG if they are malformed. */
-int heartbeat_parse(const uint8_t *p, size_t n, struct heartbeat *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int heartbeat_parse(const uint8_t *p, size_t n, struct heartbeat *ret);
 /* Returns the report in @h about the member with @identity. If only the name @member matches, the report's progress is
  * zeroed. If nothing matches, the report says that the member is in no plan. */
 struct site_report heartbeat_find(const struct heartbeat *h, const char *member, const char *identity);

@@ -49,8 +49,7 @@ void standby_sync_run(struct task *t);
 bool standby_sync_takes_point(const struct site_vm *row, bool exists);
 /* Commits p->row in one log entry, after the commands in @before, which may be NULL. The caller sets the fields of @put
  * other than the row and the expected version. A failure resets p->row to the stored row. */
-int standby_sync_commit(struct standby_sync *p, struct command_site_put *put,
-			const struct buf *before) KEDGE_MUST_CHECK;
+[[nodiscard]] int standby_sync_commit(struct standby_sync *p, struct command_site_put *put, const struct buf *before);
 /* Gives p->row a new version, and copies the row and the expected version into @put. For callers that send @put
  * themselves. */
 void standby_sync_prepare(struct standby_sync *p, struct command_site_put *put);
@@ -60,27 +59,27 @@ void standby_sync_committed(struct standby_sync *p);
 uint64_t site_random(void);
 
 /* Opens the backup task->spec.point as p->point, and reads p->lineage from its definition. */
-int standby_sync_open_point(struct standby_sync *p) KEDGE_MUST_CHECK;
+[[nodiscard]] int standby_sync_open_point(struct standby_sync *p);
 
 /* ---- test_snapshot.c ---- */
 
 /* Copies the standby's disks to the built-in storage before a test (S7). Sets p->row.origin to the ID of the backup
  * that the disks hold. */
-int test_snapshot_take(struct standby_sync *p) KEDGE_MUST_CHECK;
+[[nodiscard]] int test_snapshot_take(struct standby_sync *p);
 /* If @rc is the error of a failed update after a test, restores the disks from the snapshot taken before the test.
  * Returns @rc, or the error of that restore. */
-int test_snapshot_fall_back(struct standby_sync *p, int rc) KEDGE_MUST_CHECK;
+[[nodiscard]] int test_snapshot_fall_back(struct standby_sync *p, int rc);
 
 /* ---- update.c ---- */
 
 /* Brings the standby's definition and disks to the state of the backup p->point (S3). If the standby is missing, it is
  * only created, and a later sync pass fills its disks. The disks are locked only once the target has proved to work. */
-int update_standby(struct standby_sync *p) KEDGE_MUST_CHECK;
+[[nodiscard]] int update_standby(struct standby_sync *p);
 
 /* ---- define.c ---- */
 
 /* Applies the VM definition of the backup p->point, adapted to this site, and commits p->row with @put in the same log
  * entry. With @is_test, the NICs are connected to the test networks (S7). */
-int define_standby(struct standby_sync *p, struct command_site_put *put, bool is_test) KEDGE_MUST_CHECK;
+[[nodiscard]] int define_standby(struct standby_sync *p, struct command_site_put *put, bool is_test);
 
 #endif

@@ -77,7 +77,7 @@ void move_classify(struct move *m)
 }
 
 /* Appends to t->effect the commands that update the members which the job's plan selects by stack or label. */
-static int select_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int select_cb(struct task *t, void *)
 {
 	struct site_plans plans = {0};
 	const struct recovery_plan_spec *plan;

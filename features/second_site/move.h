@@ -32,15 +32,15 @@ struct move {
 /* [loop] If m->vm is NULL, loads the job's plan into m->plan, with each VM after its dependencies. Otherwise checks
  * that the plan still lists m->vm, because no sync pass would answer requests for a removed member. Returns -EINVAL if
  * the plan is gone, is empty or lacks m->vm. */
-int move_load_plan(struct task *t, struct move *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int move_load_plan(struct task *t, struct move *m);
 /* [loop] Sets m->is_container for the current member m->vm. */
 void move_classify(struct move *m);
 /* Updates the members that the plan selects by stack or label, so that the job includes VMs created just now. */
-int move_select(struct move *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int move_select(struct move *m);
 /* Adds a warning to the job if a test removes a NIC of m->vm. */
-int move_warn_of_removed_nic(struct move *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int move_warn_of_removed_nic(struct move *m);
 /* Waits up to the plan's timeout for the container m->vm to become healthy. Returns 1 if it does, 0 if it does not, or
  * an error. In the second case, m->late gets the reason unless it already holds a failure. */
-int move_await_health(struct move *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int move_await_health(struct move *m);
 
 #endif

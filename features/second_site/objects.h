@@ -21,19 +21,19 @@ void config_watch_step(struct backups *b);
 bool config_watch_manages(const struct task *t);
 /* Waits until the configuration watcher of the job's plan is idle; it stays idle during the job. With @is_needed, the
  * watcher first reads the other site's configuration once more. Returns -EREMOTE if this node is not the leader. */
-int config_watch_await(struct task *t, bool is_needed) KEDGE_MUST_CHECK;
+[[nodiscard]] int config_watch_await(struct task *t, bool is_needed);
 /* Waits until this site's current configuration is backed up on @target, if a policy backs it up there. Returns -EINVAL
  * if that backup fails or takes too long. */
-int config_watch_await_backup(struct task *t, const char *target) KEDGE_MUST_CHECK;
+[[nodiscard]] int config_watch_await_backup(struct task *t, const char *target);
 /* Returns -EINVAL if an object that the job's plan needs could not be created here. If the object exists but has a
  * problem, that is an error with @is_strict, and otherwise a warning. */
-int config_watch_check(struct task *t, bool is_strict) KEDGE_MUST_CHECK;
+[[nodiscard]] int config_watch_check(struct task *t, bool is_strict);
 
 /* [loop] Returns true if @plan exists and its peer is not @peer. */
 bool site_has_other_peer(struct store *store, const char *plan, const char *peer);
 /* Calls @find on the loop, and commits the commands that it has appended to t->effect, if any. Does nothing below the
  * cluster feature level FEATURE_SITE_NOTES. */
-int site_commit_found(struct task *t, task_function find, void *arg) KEDGE_MUST_CHECK;
+[[nodiscard]] int site_commit_found(struct task *t, task_function find, void *arg);
 
 /* ---- object_sync.c ---- */
 
@@ -54,15 +54,15 @@ struct object_sync {
 
 /* Creates and updates the objects that the VMs in c->followed need, and deletes copies that are no longer needed. A
  * problem with an object is recorded in that object's note. */
-int object_sync_run(struct object_sync *c) KEDGE_MUST_CHECK;
+[[nodiscard]] int object_sync_run(struct object_sync *c);
 
 /* ---- translate.c ---- */
 
 /* [loop] Packs the spec of the other site's object @item, adapted to this site. @own is the object's current spec here,
  * or NULL, and @is_copy is true if a plan has created that object. A secret from Vault becomes a plain secret, with the
  * value that the other site has read. Returns -EINVAL if a load balancer lacks an address for this site. */
-int translate_spec(const struct object_sync *c, const struct rebuild_item *item, const struct msgpack_object *own,
-		   bool is_copy, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int translate_spec(const struct object_sync *c, const struct rebuild_item *item,
+				 const struct msgpack_object *own, bool is_copy, struct buf *ret);
 /* [any] Packs the list of objects to which @item refers, with the networks mapped to this site's names. */
 void translate_references(const struct object_sync *c, const struct rebuild_item *item, struct buf *ret);
 
@@ -95,10 +95,10 @@ const struct store_vm *names_find_vm(const struct node *node, const char *uuid);
 void names_aside(const char *name, const char *id, char *ret, size_t size);
 /* Renames the plan's standbys to the names that their VMs have at the other site. If renaming fails, the standby keeps
  * its name and the task gets a warning. */
-int names_follow(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int names_follow(struct task *t);
 /* If the VM with @uuid is a standby that is in no plan, renames it to @name and returns 1. Returns 0 if there is no
  * such standby. Errors are negative. */
-int names_claim(struct task *t, const char *uuid, const char *name) KEDGE_MUST_CHECK;
+[[nodiscard]] int names_claim(struct task *t, const char *uuid, const char *name);
 
 /* ---- nics.c ---- */
 
@@ -142,9 +142,9 @@ bool dormant_has_set(struct store *store, const struct recovery_plan_spec *plan,
 int dormant_check_addresses(const struct backups_config *config, const struct recovery_plan_spec *plan, struct err *e);
 /* Makes the plan's VM sets and load balancers dormant, and lets them and the plan's secrets follow the other site. Call
  * it after a handover has stopped the members. */
-int dormant_hand_over(struct task *t, const struct recovery_plan_spec *plan) KEDGE_MUST_CHECK;
+[[nodiscard]] int dormant_hand_over(struct task *t, const struct recovery_plan_spec *plan);
 /* Activates the dormant objects that the VMs taken over so far need. VM sets are activated only in the final call,
  * which has @is_last. */
-int dormant_wake(struct task *t, const struct recovery_plan_spec *plan, bool is_last) KEDGE_MUST_CHECK;
+[[nodiscard]] int dormant_wake(struct task *t, const struct recovery_plan_spec *plan, bool is_last);
 
 #endif

@@ -64,13 +64,13 @@ static void request_repair_backup(struct sender *s)
 	request_backup(s);
 }
 
-static int want_repair_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int want_repair_cb(struct task *t, void *)
 {
 	request_repair_backup(CONTAINER_OF(t, struct sender, task));
 	return 0;
 }
 
-static int repaired_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int repaired_cb(struct task *t, void *)
 {
 	CONTAINER_OF(t, struct sender, task)->repairs = 0;
 	return 0;
@@ -278,7 +278,7 @@ static int mark_cb(struct task *t, void *arg)
 }
 
 /* Skips an empty delta, whose number is then reused, unless it is the first after a backup or in the chain (H2). */
-static int skip_cb(struct task *t KEDGE_UNUSED, void *arg)
+static int skip_cb(struct task *, void *arg)
 {
 	struct chain *c = arg;
 

@@ -232,7 +232,7 @@ int update_standby(struct standby_sync *p)
 /* ---- deltas ---- */
 
 /* Returns CALL_YES if a disk of the member has unreadable blocks. */
-static int is_damaged_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int is_damaged_cb(struct task *t, void *)
 {
 	const struct backups_config *config = &t->backups->config;
 	size_t n;

@@ -7,9 +7,9 @@
 
 /* Enable magic packets on the ports below any bridges, bonds and VLANs, and set @ret_macs to their addresses.
  * -EOPNOTSUPP: no port has accepted that, and @ret_macs has the addresses of all. */
-int wol_arm(const char *listen, char ret_macs[SLEEP_MACS_BYTES], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int wol_arm(const char *listen, char ret_macs[SLEEP_MACS_BYTES], struct err *e);
 
 /* Broadcast a magic packet for each of @macs. */
-int wol_send(const char *listen, const char *macs, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int wol_send(const char *listen, const char *macs, struct err *e);
 
 #endif

@@ -61,7 +61,7 @@ bool builtin_is_suspect(const struct builtin_view *view);
 /* Chooses the nodes that hold the task's repository, brings their copies up to date, and commits the choice. The task
  * must be the owner. Further calls in the same generation do nothing. -ENOENT: no copy was usable, and the repository
  * was dropped because the job accepts the loss. */
-int builtin_place(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_place(struct task *t);
 /* Adds a warning to the task if its repository has fewer copies than wanted. Call this after a new snapshot. */
 void builtin_warn_of_copies(struct task *t);
 /* [any] Returns true if the task takes a requested or scheduled snapshot on the built-in target. The snapshots that a
@@ -71,10 +71,10 @@ bool builtin_is_snapshot(const struct task *t);
  * points before that snapshot. Returns true if all full holders were replaced, so that the snapshot can be retried. */
 bool builtin_leave_full_nodes(struct task *t, uint32_t points);
 /* Sets the task's repository and generation in @command, and commits the command. */
-int builtin_commit(struct task *t, struct command_snapshot_copies *command) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_commit(struct task *t, struct command_snapshot_copies *command);
 /* Commits @action, which is SNAPSHOT_RELEASE or SNAPSHOT_DROP. Afterwards the task no longer owns the repository, even
  * if the commit has failed. */
-int builtin_end_ownership(struct task *t, enum snapshot_action action) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_end_ownership(struct task *t, enum snapshot_action action);
 /* Packs the key `holders`, with the nodes that hold the repository @key. Does nothing for other targets than the
  * built-in one. */
 void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p);
@@ -90,13 +90,13 @@ const struct builtin_node *builtin_find_former(const struct builtin_view *view);
 bool builtin_suggest_former(struct task *t, const struct builtin_view *view);
 /* Lets the nodes that are up erase their former copies, provided that the current copies are enough, and prove to be
  * intact. The task must be the owner, and must have called builtin_place(). */
-int builtin_discard_former(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_discard_former(struct task *t);
 
 /* ---- links.c ---- */
 
 /* Connects to the copies of the repository, and starts kedge-backup for @op. With @needs_all, an unreachable copy is an
  * error; otherwise one reachable copy is enough. */
-int builtin_start(struct operation *op, bool needs_all) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_start(struct operation *op, bool needs_all);
 /* [loop] Tells the running kedge-backup processes how many bytes they must now leave free for this node's volumes. */
 void builtin_update_reserve(struct backups *b);
 /* [loop] Closes the memory file that builtin_update_reserve() writes. */
@@ -119,7 +119,7 @@ void builtin_take_scheduled(struct task *t);
 /* Checks the project's snapshot quota before the owner takes a new restore point, on any target. Only tasks for which
  * builtin_is_snapshot() is true are limited. -EINVAL: the quota is reached; the repository's row records the
  * refusal. */
-int builtin_check_quota(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_check_quota(struct task *t);
 
 /* ---- scrub.c ---- */
 
@@ -139,7 +139,7 @@ void builtin_open(struct backups *b);
 void builtin_sweep(struct task *t);
 /* Records this node as the owner of its snapshot directory, if the directory has no copies yet (V70). Call this before
  * creating a copy. Otherwise a first copy that a crash leaves unfinished would be mistaken for another node's data. */
-int builtin_claim_empty_directory(struct task *t) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_claim_empty_directory(struct task *t);
 
 /* ---- shadows.c ---- */
 
@@ -151,11 +151,11 @@ bool builtin_wants_shadows(struct task *t);
 void builtin_shadow_places(struct task *t, const struct repository_ready *ready, char ret[ENGINE_PLACES_BYTES]);
 /* Waits until every shadow of @mark is durable or has failed, and describes each disk in the array @ret. Returns an
  * error if any shadow has failed. */
-int builtin_await_shadows(struct task *t, const struct mark_result *mark, struct repository_disk *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_await_shadows(struct task *t, const struct mark_result *mark, struct repository_disk *ret);
 /* Has the volume engine fill @volume by reflinks, from the shadow of the disk @name. @op is a restore that has reported
  * `ready`. -ENOTSUP: reflinks cannot be used, and nothing was written. */
-int builtin_restore_shadow(struct operation *op, const char *name,
-			   const struct command_restore_filled *volume) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_restore_shadow(struct operation *op, const char *name,
+					 const struct command_restore_filled *volume);
 /* Returns the nodes on which a new volume could share its blocks with the snapshot @point. The set is empty if the
  * snapshot has no shadows. */
 node_set_t builtin_shadow_nodes(struct task *t, const struct opened_point *point);
@@ -166,7 +166,7 @@ node_set_t builtin_shadow_nodes(struct task *t, const struct opened_point *point
 int builtin_clone(struct task *t);
 /* Sets t->spec.point to the ID of the restore point called @name. Succeeds without a change if there is no such
  * point. */
-int builtin_find_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
+[[nodiscard]] int builtin_find_point(struct task *t, const char *name);
 /* [any] Returns true if @point is a hidden snapshot that exists only for a clone or for the test of a standby VM. The
  * note of a clone's point is the ID of the clone job. */
 bool builtin_is_temporary(const struct repository_point *point);

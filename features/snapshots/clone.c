@@ -33,7 +33,7 @@ int builtin_find_point(struct task *t, const char *name)
 
 /* [loop] Fails with -EINVAL if the job has already begun to restore disks. It must not take a new snapshot then,
  * because all disks of the clone must come from the same snapshot. */
-static int check_not_started_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_not_started_cb(struct task *t, void *)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
 

@@ -39,7 +39,7 @@ static uint64_t used_by(struct store *store, const char *project)
 
 /* [loop] Fails with -EINVAL if the project of the task's VM has reached its snapshot quota. An isolated VM is exempt,
  * because its snapshot is evidence of an incident. */
-static int check_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_cb(struct task *t, void *)
 {
 	struct store *store = t->backups->config.store;
 	char project[NAME_BYTES_MAX];

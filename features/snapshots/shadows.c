@@ -11,7 +11,7 @@
 #include <sys/vfs.h>
 
 /* [loop] Returns 0 if the cluster's feature level allows reflinks, and otherwise -ENOTSUP. */
-static int level_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int level_cb(struct task *t, void *)
 {
 	return store_level(t->backups->config.store) >= FEATURE_REFLINKS ? 0 : -ENOTSUP;
 }

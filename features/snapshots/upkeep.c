@@ -208,7 +208,7 @@ static bool has_writer(const struct backups *b, const struct repository_key *key
 /* ---- after a job ---- */
 
 /* [loop] Returns 0 if the task still owns its repository and the repository needs tidying, and otherwise -EBUSY. */
-static int may_tidy_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int may_tidy_cb(struct task *t, void *)
 {
 	struct builtin_view view;
 	struct holder_summary summary;
@@ -253,7 +253,7 @@ static int finish_job(struct task *t, int rc, bool was_tidy)
 }
 
 /* [loop] Fails with -EINVAL if the task's job must not delete its repository. */
-static int may_destroy_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int may_destroy_cb(struct task *t, void *)
 {
 	struct store_repository row;
 
@@ -309,7 +309,7 @@ int builtin_run_job(struct task *t, int (*run)(struct task *t))
 
 /* [loop] Fails with -EAGAIN if a scheduled snapshot should wait for a holder that may be rebooting. Without that wait,
  * a reboot would move all snapshots to another node. */
-static int check_holders_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_holders_cb(struct task *t, void *)
 {
 	struct builtin_view view;
 	struct holder_summary summary;

@@ -123,7 +123,7 @@ void builtin_holders(const struct backups *b, const char *uuid, struct builtin_h
 	}
 }
 
-static int holders_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int holders_cb(struct task *t, void *)
 {
 	builtin_holders(t->backups, t->builtin.holders_of, &t->builtin.holders);
 	return 0;

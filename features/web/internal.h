@@ -12,8 +12,8 @@
 #define CONNECTIONS_SLACK 128         /* evicted, but not closed yet */
 #define HEADER_BYTES_MAX  (33u << 10) /* with the request line, and lws's own overhead */
 #define BODY_BYTES_MAX    FRAME_BYTES_MAX
-#define LOGIN_BYTES_MAX   (16u << 10)         /* an ID token with 200 groups fits */
-#define IDLE_TIME         (60 * USEC_PER_SEC) /* also for a body, a reply from kedged, and a client that does not read */
+#define LOGIN_BYTES_MAX   (16u << 10) /* an ID token with 200 groups fits */
+#define IDLE_TIME (60 * USEC_PER_SEC) /* also for a body, a reply from kedged, and a client that does not read */
 
 #define TYPE_JSON "application/json"
 
@@ -87,7 +87,7 @@ struct link_reply {
 
 typedef void (*link_reply_fn)(void *ctx, const struct link_reply *reply);
 
-int link_open(struct lws_vhost *vhost, int control) KEDGE_MUST_CHECK;
+[[nodiscard]] int link_open(struct lws_vhost *vhost, int control);
 int link_callback(struct lws *wsi, enum lws_callback_reasons why, void *user, void *in, size_t n);
 /* @done, which may be NULL, is called once unless link_cancel(@ctx) comes first. */
 void link_call(const struct credential *who, const struct call *call, link_reply_fn done, void *ctx);

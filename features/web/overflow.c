@@ -8,8 +8,7 @@
 
 static SSL *reading; /* lws parses headers right after it has read them */
 
-static long socket_cb(BIO *bio, int operation, const char *p KEDGE_UNUSED, size_t n KEDGE_UNUSED, int i KEDGE_UNUSED,
-		      long l KEDGE_UNUSED, int rc, size_t *done KEDGE_UNUSED)
+static long socket_cb(BIO *bio, int operation, const char *, size_t, int, long, int rc, size_t *)
 {
 	if (operation == BIO_CB_READ)
 		reading = (void *)BIO_get_callback_arg(bio);
@@ -18,7 +17,7 @@ static long socket_cb(BIO *bio, int operation, const char *p KEDGE_UNUSED, size_
 	return rc;
 }
 
-static void state_cb(const SSL *ssl, int where, int rc KEDGE_UNUSED)
+static void state_cb(const SSL *ssl, int where, int)
 {
 	if (where & SSL_CB_HANDSHAKE_DONE) {
 		BIO_set_callback_arg(SSL_get_rbio(ssl), (char *)(uintptr_t)ssl);
@@ -41,7 +40,7 @@ static void refuse(const char *status, const char *text)
 	reading = NULL; /* one failure logs several lines */
 }
 
-static void log_cb(int level KEDGE_UNUSED, const char *line)
+static void log_cb(int, const char *line)
 {
 	if (!reading)
 		return;

@@ -26,16 +26,16 @@ struct state {
 };
 
 /* Read the volume. A blank one is initialized with the variables in the file @template, unless that is NULL. */
-int state_load(struct state *s, const char *template, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_load(struct state *s, const char *template, struct err *e);
 /* End the preview if the volume has the same state. -ESTALE: it has another. */
-int state_verify(struct state *s) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_verify(struct state *s);
 /* Set the variable that the firmware's setup menu uses for this. */
-int state_set_secure_boot(struct state *s, bool is_on, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_set_secure_boot(struct state *s, bool is_on, struct err *e);
 /* The range must be within the variables. */
-int state_write_variables(struct state *s, size_t offset, const uint8_t *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
-int state_flush(struct state *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_write_variables(struct state *s, size_t offset, const uint8_t *p, size_t n, struct err *e);
+[[nodiscard]] int state_flush(struct state *s, struct err *e);
 /* Atomic and durable. */
-int state_write_tpm(struct state *s, const uint8_t *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_write_tpm(struct state *s, const uint8_t *p, size_t n, struct err *e);
 
 /* ---- variables.c: only before the guest runs. */
 
@@ -51,23 +51,23 @@ struct variable_name {
 /* Append the value, if there is one. */
 void variable_get(const struct state *s, const struct variable_name *name, struct buf *ret);
 /* Does nothing if the store is damaged or full; the firmware compacts a full one. */
-int variable_set(struct state *s, const struct variable_name *name, const struct buf *value,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int variable_set(struct state *s, const struct variable_name *name, const struct buf *value,
+			       struct err *e);
 
 /* ---- loaders.c: add boot entries for the loaders of common systems, once. */
 
-int loaders_add(struct state *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int loaders_add(struct state *s, struct err *e);
 
 /* ---- enroll.c: secure boot keys. */
 
 /* Add each of Microsoft's 2023 CAs that is missing and whose predecessor is trusted. Only before the guest runs. */
-int enroll_2023_authorities(struct state *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int enroll_2023_authorities(struct state *s, struct err *e);
 
 /* ---- flash.c: an NBD server for QEMU's flash device. A negative result ends the connection. */
 
-int flash_negotiate(int fd, size_t bytes) KEDGE_MUST_CHECK;
+[[nodiscard]] int flash_negotiate(int fd, size_t bytes);
 /* Serve one request. */
-int flash_serve(int fd, size_t bytes, struct state *s) KEDGE_MUST_CHECK;
+[[nodiscard]] int flash_serve(int fd, size_t bytes, struct state *s);
 
 /* ---- tpm.c: swtpm, and a relay between it and QEMU. */
 
@@ -84,9 +84,9 @@ struct tpm {
 	bool is_shut_down;   /* and CMD_SHUTDOWN */
 };
 
-int tpm_start(struct tpm *t, const struct buf *state, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tpm_start(struct tpm *t, const struct buf *state, struct err *e);
 /* Relay what has arrived at @end. A negative result ends the TPM. */
-int tpm_relay(struct tpm *t, size_t end, struct state *s) KEDGE_MUST_CHECK;
+[[nodiscard]] int tpm_relay(struct tpm *t, size_t end, struct state *s);
 /* Returns whether swtpm had exited at QEMU's request. */
 bool tpm_close(struct tpm *t);
 
@@ -97,7 +97,7 @@ bool geometry_is_default(const char *socket, const char *volume);
 
 /* ---- stream.c: all of @n bytes on a blocking socket, or a negative errno. */
 
-int stream_read(int fd, void *ret, size_t n) KEDGE_MUST_CHECK;
-int stream_write(int fd, const void *p, size_t n) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_read(int fd, void *ret, size_t n);
+[[nodiscard]] int stream_write(int fd, const void *p, size_t n);
 
 #endif

@@ -37,7 +37,7 @@ static bool confine(void)
 	return is_complete && seccomp_load(filter) == 0;
 }
 
-static _Noreturn void become_swtpm(const char *directory, int control, pid_t parent)
+[[noreturn]] static void become_swtpm(const char *directory, int control, pid_t parent)
 {
 	char state[64], channel[48];
 	int null = open("/dev/null", O_RDWR | O_CLOEXEC);

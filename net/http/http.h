@@ -43,7 +43,7 @@ bool http_blames_proxy(const char *reason);
 
 /* [worker] Write @url to @to, following redirects, with the CAs that the environment names. The program need not link
  * libcurl. -ENOENT: it is not installed. */
-int http_download(const char *url, const struct http_settings *s, FILE *to, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int http_download(const char *url, const struct http_settings *s, FILE *to, struct err *e);
 
 /* ---- quote.c ---- */
 

@@ -23,23 +23,22 @@ bool bridge_is_in(const char *bridge, uint32_t vlan);
 
 /* [any] A tap with the address of the guest @mac as a port of the bridge, down. It is in @vlan alone, and sees no tags;
  * 0: wherever the bridge has its ports. */
-int bridge_tap(const char *name, const char *bridge, uint32_t vlan, const char *mac, const char *alias,
-	       bool is_multiqueue, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bridge_tap(const char *name, const char *bridge, uint32_t vlan, const char *mac, const char *alias,
+			     bool is_multiqueue, struct err *e);
 /* [any] Make an existing tap such a port. With @alias NULL it keeps its alias. */
-int bridge_attach(const char *name, const char *bridge, uint32_t vlan, const char *alias,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bridge_attach(const char *name, const char *bridge, uint32_t vlan, const char *alias, struct err *e);
 /* [any] The guest's end of it, each frame behind 10 bytes. Negative: it is not there, or open already. */
-int bridge_tap_open(const char *name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bridge_tap_open(const char *name, struct err *e);
 /* [any] The VLAN of a port that bridge_tap() made in one; 0: it did not. */
 uint32_t bridge_tap_vlan(const char *port);
 
 /* [any] Make @ranges the tagged VLANs of @port, in a bridge that filters. Its untagged VLAN stays. */
-int bridge_set_trunk(const char *port, const char *bridge, const uint16_t (*ranges)[2], size_t n,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bridge_set_trunk(const char *port, const char *bridge, const uint16_t (*ranges)[2], size_t n,
+				   struct err *e);
 
 /* [any] Let frames leave by the port on which they have arrived (hairpin mode). */
 void bridge_reflect(const char *port, bool is_on);
 /* [any] Keep the bridge from learning the senders of the frames that arrive at @port. */
-bool bridge_stop_learning(const char *port) KEDGE_MUST_CHECK;
+[[nodiscard]] bool bridge_stop_learning(const char *port);
 
 #endif

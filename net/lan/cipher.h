@@ -26,7 +26,7 @@ struct cipher {
 };
 
 /* Create the device unless it matches @p. Returns 1 if it was restored after a change from outside. */
-int cipher_keep(struct cipher *c, const struct cipher_plan *p, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cipher_keep(struct cipher *c, const struct cipher_plan *p, struct err *e);
 /* Delete the device. */
 void cipher_remove(struct cipher *c);
 /* Free the memory; the device stays. */

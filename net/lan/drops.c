@@ -19,8 +19,8 @@
 #define RULE_BITS      8
 #define COLLECT_SEC    30
 
-_Static_assert(2 * (NEW_PER_MINUTE * (DROPS_KEPT_SEC + COLLECT_SEC) / 60 + NEW_BURST) <= ELEMENTS_MAX,
-	       "a set has two writers");
+static_assert(2 * (NEW_PER_MINUTE * (DROPS_KEPT_SEC + COLLECT_SEC) / 60 + NEW_BURST) <= ELEMENTS_MAX,
+	      "a set has two writers");
 
 static const struct set {
 	const char *name, *type, *key;

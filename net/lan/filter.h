@@ -8,8 +8,8 @@
 
 /* [any] The guest behind @device can send as @mac only, and what @limits let through. What it sends leaves a macvtap,
  * and enters a tap: @is_tap. */
-int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits,
+			       struct err *e);
 
 /* The socket mark of the node's frames for a guest behind a macvtap. They are filtered only as inbound ones. */
 #define FILTER_PROBE_MARK 0x4b520000u
@@ -34,8 +34,8 @@ int filter_cut(const char *device, bool is_cut, struct err *e);
 
 /* [any] The guest behind @device uses none of the @foreign addresses or subnets, which end with NULL and may overlap.
  * A guest that @forwards may send IP packets from them, but cannot claim them by ARP or NDP. */
-int filter_foreign(const char *device, bool is_tap, const char *const *foreign, bool forwards,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int filter_foreign(const char *device, bool is_tap, const char *const *foreign, bool forwards,
+				 struct err *e);
 
 /* [any] Remove the table of @device, if it has one. */
 void filter_remove(const char *device);

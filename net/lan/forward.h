@@ -16,7 +16,7 @@ struct forward {
 };
 
 /* Returns 1 if forwarding had been turned off since the last call, else 0 or a negative errno. */
-int forward_enable(struct forward *f, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int forward_enable(struct forward *f, struct err *e);
 /* Undo forward_enable(), also that of the previous process. */
 void forward_disable(struct forward *f);
 

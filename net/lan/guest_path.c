@@ -71,7 +71,7 @@ static int request(struct lookup *l, int type, int flags, void *header, size_t s
 	struct nl_msg *msg = nlmsg_alloc_simple(type, flags);
 	int rc = -NLE_NOMEM;
 
-	_Static_assert((int)RTA_DST == (int)NDA_DST, "routes and neighbours share the attribute");
+	static_assert((int)RTA_DST == (int)NDA_DST, "routes and neighbours share the attribute");
 	if (msg && nlmsg_append(msg, header, size, NLMSG_ALIGNTO) == 0 && nla_put_addr(msg, RTA_DST, l->to) == 0)
 		rc = nl_send_auto(l->sock, msg);
 	nlmsg_free(msg);

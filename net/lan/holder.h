@@ -22,9 +22,9 @@ struct sockaddr_un holder_address(const char *root);
 bool holder_trusts(int connection);
 
 /* [worker] Returns the socket of a running holder, or -1. A holder that does not respond is killed. */
-int holder_fetch(const char *root, int *ret_connection) KEDGE_MUST_CHECK;
+[[nodiscard]] int holder_fetch(const char *root, int *ret_connection);
 /* [worker] Start a holder for the socket @fd, unless @connection (-1: none) is still open. */
-int holder_keep(const char *root, int fd, int *connection, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int holder_keep(const char *root, int fd, int *connection, struct err *e);
 /* [any] Make the holder exit, if there is one. */
 void holder_stop(int *connection);
 

@@ -21,6 +21,6 @@ struct lan_interface {
 };
 
 /* [worker] Append a struct lan_interface for each. */
-int lan_list_interfaces(struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_list_interfaces(struct buf *ret, struct err *e);
 
 #endif

@@ -25,7 +25,7 @@ struct lan_place {
 /* [any] The card that has the node's own address, @listen: "HOST:PORT". -ENODEV: none that guests could use; @e says
  * why.
  */
-int lan_find(const char *listen, struct lan_place *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_find(const char *listen, struct lan_place *ret, struct err *e);
 
 /* [any] The address in @listen: "10.0.0.1:7443" or "[fd00::1]:7443". */
 void lan_host(const char *listen, char ret[LAN_ADDRESS_BYTES_MAX]);
@@ -64,8 +64,8 @@ void lan_assign_ports(struct lan_network *networks, size_t n);
 
 /* [any] Where its guests are connected; a VLAN's device is made. Negative: they cannot use it here, and @e says why and
  * what to do. */
-int lan_find_network(const struct lan_network *n, const char *listen, struct lan_place *ret,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_find_network(const struct lan_network *n, const char *listen, struct lan_place *ret,
+				   struct err *e);
 
 /* ---- the devices of guests: [any], each call blocks for a moment ---- */
 
@@ -80,13 +80,12 @@ void lan_device(const char *root, const char *vm, size_t i, char ret[IFNAMSIZ]);
 /* Are the devices at @place made by lan_device_make()? Taps in other bridges are libvirt's. */
 bool lan_device_is_own(const struct lan_place *place);
 /* Make it at @place, down; what an earlier instance left under the name goes. */
-int lan_device_make(const char *device, const struct lan_place *place, const char *mac, const char *vm,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_device_make(const char *device, const struct lan_place *place, const char *mac, const char *vm,
+				  struct err *e);
 /* It sends as @mac only, and what @limits let through; in place of what was said before. */
-int lan_device_guard(const char *device, const char *mac, const struct lan_limits *limits,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_device_guard(const char *device, const char *mac, const struct lan_limits *limits, struct err *e);
 /* QEMU has it open: let frames through. Before that the machine itself would answer with the guest's address. */
-int lan_device_up(const char *device, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_device_up(const char *device, struct err *e);
 /* If @device is in a managed network, tell its guest which MAC address the gateway has on this node. */
 void lan_announce_gateway(const char *device);
 void lan_device_remove(const char *device);
@@ -103,8 +102,8 @@ struct lan_path {
 /* [worker] How this node reaches @address, provided that it belongs to the NIC @mac behind @device. Blocks for up to
  * 3 s. -EHOSTDOWN: no host responds there. -EADDRINUSE: another host does. -ENETUNREACH: the address is the node's own,
  * or not directly on the NIC's network. -EIO. */
-int lan_guest_path(const char *device, const char *mac, const char *address, struct lan_path *ret,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_guest_path(const char *device, const char *mac, const char *address, struct lan_path *ret,
+				 struct err *e);
 
 struct lan_neighbour {
 	unsigned interface; /* the index; 0: the address is not directly on a network of this node */

@@ -62,7 +62,7 @@ static void request(struct nl_sock *sock, int type, void *head, size_t size, con
 {
 	struct nl_msg *msg = nlmsg_alloc_simple(type, 0);
 
-	_Static_assert((int)RTA_DST == (int)NDA_DST, "routes and neighbours share the attribute");
+	static_assert((int)RTA_DST == (int)NDA_DST, "routes and neighbours share the attribute");
 	if (msg && nlmsg_append(msg, head, size, NLMSG_ALIGNTO) == 0 &&
 	    nla_put(msg, RTA_DST, to->bytes, to->data) == 0 &&
 	    (!from || nla_put(msg, RTA_SRC, from->bytes, from->data) == 0) && nl_send_auto(sock, msg) >= 0)

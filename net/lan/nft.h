@@ -12,7 +12,7 @@ struct nft {
 };
 
 /* Fails if the kernel has no nftables. */
-int nft_open(struct nft *nft, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int nft_open(struct nft *nft, struct err *e);
 void nft_close(struct nft *nft);
 /* Use the netlink socket @fd from now on, and thereby own its tables. Takes ownership of @fd. */
 void nft_use_socket(struct nft *nft, int fd);

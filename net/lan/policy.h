@@ -30,8 +30,8 @@ struct lan_options {
 };
 
 /* [worker] Check that the bridge of @device can serve @options, and make switches learn @mac in each VLAN. */
-int lan_trunk_announce(const char *device, const char *mac, const struct lan_options *options,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_trunk_announce(const char *device, const char *mac, const struct lan_options *options,
+				     struct err *e);
 
 struct lan_limits {
 	char address[LAN_ADDRESS_BYTES_MAX]; /* it speaks as no other; "": as it likes */

@@ -27,6 +27,6 @@ void lan_ports_find(const char *listen, struct lan_ports *ret);
 
 /* Take @port down and up, and restore the addresses, routes and static neighbours that it and its VLANs lose by that.
  * -EOPNOTSUPP: it has a route that could not be restored, and was left alone. */
-int lan_port_reset(const struct ethernet_port *port, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lan_port_reset(const struct ethernet_port *port, struct err *e);
 
 #endif

@@ -18,7 +18,7 @@
 #define DETOUR_PROTOCOL 75 /* unassigned; it marks detours */
 #define SUBNET_BITS_MIN 8  /* wider routes stand for a default route, as 0.0.0.0/1 of a VPN client does */
 
-_Static_assert(sizeof(struct route) == 3 * sizeof(struct lan_prefix) + 10, "routes are compared byte by byte");
+static_assert(sizeof(struct route) == 3 * sizeof(struct lan_prefix) + 10, "routes are compared byte by byte");
 
 static int size_of(const struct lan_prefix *p)
 {

@@ -30,7 +30,7 @@ enum health_result {
 };
 
 /* [any] Send a probe's request on the connected @fd. 0 or a negative errno. */
-int health_http_send(int fd, const char *address, uint16_t port, const char *path) KEDGE_MUST_CHECK;
+[[nodiscard]] int health_http_send(int fd, const char *address, uint16_t port, const char *path);
 /* [any] */
 bool health_http_passes(unsigned status);
 /* [any] The status code at the start of an HTTP response, or 0. */

@@ -17,9 +17,9 @@ void tables_close(void);
 
 /* [any] Replace a table atomically, unless it already has this @body. The name of a netdev table is that of its
  * device, optionally followed by '_' and a suffix. */
-int tables_set(const char *family, const char *name, const char *body, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tables_set(const char *family, const char *name, const char *body, struct err *e);
 /* [any] The same, and free @body. */
-int tables_set_buf(const char *family, const char *name, struct buf *body, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tables_set_buf(const char *family, const char *name, struct buf *body, struct err *e);
 /* [any] Delete a table if it exists. */
 void tables_remove(const char *family, const char *name);
 /* [any] Whether the table was set by this process or inherited from the previous one. */
@@ -31,9 +31,9 @@ int tables_run(const char *commands, char **ret_output, struct err *e);
 uint32_t tables_generation(void);
 
 /* [worker] Restore the tables that were changed. Returns their number, or a negative errno if any failed. */
-int tables_reconcile(struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tables_reconcile(struct err *e);
 /* [worker] Keep the holder process running while there are tables, and stop it when there are none. */
-int tables_hold(struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tables_hold(struct err *e);
 
 /* [worker] Run "@verb netdev TABLE @set @elements" for both copies of the netdev table @name, if it has that set.
  * @each may be NULL, and gets each output as JSON. Returns whether any succeeded. */

@@ -9,7 +9,7 @@
 
 /* [any] A socket that gets the ARP, DHCP and IPv6 neighbour messages of the guest behind @device, and of those that it
  * hears. Returns it, or a negative errno. */
-int watch_open(const char *device, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int watch_open(const char *device, struct err *e);
 
 /* [any] The address that a machine has by the frame @p, since it says so itself or a DHCP server does: true, @ret has
  * it, and @ret_mac the machine. */

@@ -6,12 +6,12 @@
 #include "base/base.h"
 
 /* [any] Would cloud-init take @text as user-data? Else -EINVAL, and @e says: @file: what, why, what to do. */
-int user_data_check(const char *file, const struct buf *text, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int user_data_check(const char *file, const struct buf *text, struct err *e);
 
 /* [any] Has @line a public key for ssh, as in authorized_keys? */
 bool ssh_key_is_valid(const char *line);
 
 /* [any] Check that @config is empty, or YAML that looks like a network-config. Returns 0 or -EINVAL. */
-int cloud_init_check_network(const char *config, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cloud_init_check_network(const char *config, struct err *e);
 
 #endif

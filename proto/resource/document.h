@@ -28,13 +28,13 @@ typedef int (*document_check)(const struct document *doc, const struct msgpack_o
 
 /* [any] Read the documents in @text (of the file called @file; paths in it are relative to @folder) into a malloc()ed
  * array. On a mistake -EINVAL, and @e says FILE:LINE:COLUMN: what, why. @check may be NULL. */
-int documents_read(const char *file, const char *folder, const struct buf *text, document_check check,
-		   struct document **ret, size_t *ret_n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int documents_read(const char *file, const char *folder, const struct buf *text, document_check check,
+				 struct document **ret, size_t *ret_n, struct err *e);
 
 /* [any] The same without keeping them or looking for duplicates. @visit returns 0, or a negative code with @e set. */
 typedef int (*document_visit)(void *ctx, const struct document *doc, struct err *e);
-int documents_visit(const char *file, const char *folder, const struct buf *text, document_check check,
-		    document_visit visit, void *ctx, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int documents_visit(const char *file, const char *folder, const struct buf *text, document_check check,
+				  document_visit visit, void *ctx, struct err *e);
 
 /* [any] The name that a document gives its resource. */
 const char *document_name(const struct document *doc);

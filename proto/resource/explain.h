@@ -7,7 +7,7 @@
 
 /* [any] Append what @path means: "vm", "vm.disks", "vm.disks.size"; "" lists the kinds. -ENOENT: there is no such
  * field, and @e says which there are. */
-int explain_path(const char *path, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int explain_path(const char *path, struct buf *ret, struct err *e);
 
 /* [any] Append the JSON Schema of a document. */
 void explain_schema(struct buf *ret);

@@ -12,8 +12,7 @@
 bool inline_text_is(const char *value);
 
 /* [any] Check the text at @o, and write INLINE_PATH to @ret, which is the member of @f. -EINVAL, and @m says why. */
-int inline_text_mark(const struct field *f, const struct msgpack_object *o, char *ret,
-		     struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int inline_text_mark(const struct field *f, const struct msgpack_object *o, char *ret, struct mistake *m);
 
 /* [any] Append the text of cloud-init.@key in the document @root, a VM or one with a template. False: it has none. */
 bool inline_text_read(const struct msgpack_object *root, const char *key, struct buf *ret);

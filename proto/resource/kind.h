@@ -103,13 +103,13 @@ struct mistake {
 
 /* [any] Read a spec. Every scalar may be a text, as in a file. Paths are relative to @folder. -EINVAL, and @m says why.
  */
-int kind_read(const struct kind *k, const struct msgpack_object *o, const char *folder, void *ret,
-	      struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int kind_read(const struct kind *k, const struct msgpack_object *o, const char *folder, void *ret,
+			    struct mistake *m);
 
 /* [any] Read of @o only the fields that stand in the table `specs`; the others of @ret have their defaults. @is_stored:
  * it is what the table has: what only a newer release can read is left out. Else -EINVAL, and @m says why. */
-int kind_read_specs(const struct kind *k, const struct msgpack_object *o, bool is_stored, void *ret,
-		    struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int kind_read_specs(const struct kind *k, const struct msgpack_object *o, bool is_stored, void *ret,
+				  struct mistake *m);
 
 /* [any] Was this field of @spec said, or is it the default? @spec belongs to @k. */
 bool kind_said(const struct kind *k, const void *spec, const char *field);

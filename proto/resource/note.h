@@ -8,8 +8,8 @@
 
 /* [any] Append the map that is due when @doc is applied over @old, which may be NULL; nothing where nothing is left. A
  * field that @doc does not name stays, and nil empties it. Equal values give equal bytes. -EINVAL, and @m says why. */
-int note_make(const struct kind *k, const struct msgpack_object *old, const struct msgpack_object *doc, struct buf *ret,
-	      struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int note_make(const struct kind *k, const struct msgpack_object *old, const struct msgpack_object *doc,
+			    struct buf *ret, struct mistake *m);
 
 /* [any] Set the members of @spec for which @note stands; NULL: an empty one. What only a newer release can read has its
  * default. */

@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -44,8 +45,7 @@ static bool parse_duration(const char *text, usec_t *ret)
 		n = strcspn(end, "0123456789");
 		while (unit < ARRAY_LEN(units) && !equals(units[unit].name, end, n))
 			unit++;
-		if (unit == ARRAY_LEN(units) || __builtin_mul_overflow(part, units[unit].length, &part) ||
-		    __builtin_add_overflow(sum, part, &sum))
+		if (unit == ARRAY_LEN(units) || ckd_mul(&part, part, units[unit].length) || ckd_add(&sum, sum, part))
 			return false;
 		unit++;
 		text = end + n;

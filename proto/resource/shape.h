@@ -22,8 +22,8 @@ bool shape_has_flat(const struct kind *k);
 bool shape_is_flat(const struct kind *k, const struct msgpack_object *doc);
 
 /* [any] Pack @spec into an open map, in the flat shape. PROTO_E_INVALID: a file could not be read. */
-int shape_pack_flat(const struct kind *k, const void *spec, const struct shape_files *files, struct pack *p,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shape_pack_flat(const struct kind *k, const void *spec, const struct shape_files *files,
+				  struct pack *p, struct err *e);
 
 /* [any] Pack @spec into an open map, in the documented shape: either the fields that were given, or all that have a
  * value. */

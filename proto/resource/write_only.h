@@ -11,11 +11,11 @@ void write_only_mask(const struct kind *k, const struct msgpack_object *stored, 
 
 /* [any] Append the map that results from applying @doc to @stored (NULL: none), or nothing if it is empty. @spec gets a
  * placeholder for each value, which shows whether it changes. -EINVAL, and @m says why. */
-int write_only_merge(const struct kind *k, const struct msgpack_object *stored, const struct msgpack_object *doc,
-		     void *spec, struct buf *ret, struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int write_only_merge(const struct kind *k, const struct msgpack_object *stored,
+				   const struct msgpack_object *doc, void *spec, struct buf *ret, struct mistake *m);
 
 /* [any] Refuse an unknown key of @doc that follows a write-only field, without quoting it: YAML ends an unquoted value
  * at a comma or a line break, and reads the rest of it as a key. */
-int write_only_check_keys(const struct kind *k, const struct msgpack_object *doc, struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int write_only_check_keys(const struct kind *k, const struct msgpack_object *doc, struct mistake *m);
 
 #endif

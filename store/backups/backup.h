@@ -81,7 +81,7 @@ struct command_backup_commit {
 };
 
 /* The numbers are in the log. */
-enum backup_event {
+enum backup_event : uint32_t {
 	BACKUP_SUCCEEDED, /* this and those up to BACKUP_REPAIRED are accepted only from the owner */
 	BACKUP_FAILED,
 	BACKUP_COLLECTED,
@@ -98,7 +98,7 @@ enum backup_event {
 
 struct command_backup_note {
 	struct repository_key key;
-	uint32_t event; /* enum backup_event */
+	enum backup_event event;
 	uint64_t gen;
 	char text[BACKUP_TEXT_BYTES_MAX];
 	uint64_t restore_time, boot_time;

@@ -15,7 +15,7 @@ static const struct message_field fields[] = {
 const struct message_type command_backup_watch_type = {COMMAND_BACKUP_WATCH, "command_backup_watch",
 						       sizeof(struct command_backup_watch), ARRAY_LEN(fields), fields};
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the rates are stored as they are in memory");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the rates are stored as they are in memory");
 
 void store_watch_encode(const struct store_watch *w, const char *event, struct buf *ret)
 {

@@ -13,7 +13,7 @@ const struct message_type command_backup_slices_type = {COMMAND_BACKUP_SLICES, "
 							sizeof(struct command_backup_slices), ARRAY_LEN(fields),
 							fields};
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the times are stored as they are in memory");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the times are stored as they are in memory");
 
 struct slices {
 	uint32_t next;

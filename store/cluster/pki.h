@@ -18,7 +18,7 @@ struct store_result;
 enum { COMMAND_PKI = 240, COMMAND_CERT_RECORD, COMMAND_CERT_REVOKE, COMMAND_ACME };
 
 /* Stored. */
-enum pki_phase {
+enum pki_phase : uint32_t {
 	PKI_STABLE,
 	PKI_REPLACING, /* the old CA is withdrawn; a leader without the new key may replace that CA too */
 	PKI_WAITING,   /* the new CA is in service, but some members do not have their certificates yet */
@@ -38,7 +38,7 @@ struct store_pki_member {
 struct store_pki {
 	uint64_t revision; /* index of the entry that wrote it; 0: there is no record */
 	uint64_t request;  /* that started the last rotation, so that its retry starts nothing */
-	uint32_t phase;    /* enum pki_phase */
+	enum pki_phase phase;
 	uint32_t rotations;
 	char ca[STORE_CA_BYTES_MAX]; /* PEM; "": none, or before the first rotation the one in the files */
 	usec_t ca_expires;

@@ -13,7 +13,7 @@ struct store;
 struct store_result;
 
 /* Stored. The states from POWER_STOPPING on are those of an operation in progress. */
-enum power_state {
+enum power_state : uint32_t {
 	POWER_NONE,
 	POWER_DONE,
 	POWER_FAILED,
@@ -33,7 +33,7 @@ enum power_state {
 struct store_power {
 	uint64_t revision; /* index of the entry that wrote it; 0: there is none */
 	uint64_t id;       /* of the request, so that its retry starts nothing */
-	uint32_t state;    /* enum power_state */
+	enum power_state state;
 	bool is_reboot;
 	bool is_update;    /* reboot: of one node, for a host update */
 	bool stays_off;    /* reboot: the node is powered off instead (FEATURE_HOST_SETUP) */

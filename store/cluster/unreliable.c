@@ -118,8 +118,7 @@ static void forgive(struct store *s, const struct store_node *node)
 	sql_write(&s->q, "DELETE FROM unreliable_nodes WHERE node=?", "u", (uint64_t)node->node);
 }
 
-void store_apply_node_unreliable(struct store *s, const struct command_node_unreliable *c,
-				 struct store_result *r KEDGE_UNUSED)
+void store_apply_node_unreliable(struct store *s, const struct command_node_unreliable *c, struct store_result *)
 {
 	struct store_term term = {0};
 	struct store_node node;
@@ -200,7 +199,7 @@ static void count_short(struct store *s, const struct command_node_outage *c, st
 	store_apply_node_unreliable(s, &verdict, NULL);
 }
 
-void store_apply_node_outage(struct store *s, const struct command_node_outage *c, struct store_result *r KEDGE_UNUSED)
+void store_apply_node_outage(struct store *s, const struct command_node_outage *c, struct store_result *)
 {
 	char text[REASON_BYTES_MAX];
 	struct store_outages o;

@@ -14,11 +14,11 @@ enum { COMMAND_NODE_UNRELIABLE = 251, COMMAND_NODE_OUTAGE };
 #define OUTAGES_RECUR    2 /* short ones make a node unreliable */
 
 /* Stored. */
-enum unreliable_cause { UNRELIABLE_OUTAGES, UNRELIABLE_LINK, UNRELIABLE_SET_ASIDE, UNRELIABLE_CAUSES };
+enum unreliable_cause : uint32_t { UNRELIABLE_OUTAGES, UNRELIABLE_LINK, UNRELIABLE_SET_ASIDE, UNRELIABLE_CAUSES };
 
 struct command_node_unreliable {
 	uint32_t node;
-	uint32_t cause;  /* enum unreliable_cause */
+	enum unreliable_cause cause;
 	usec_t duration; /* from this entry on; 0 withdraws the verdict; USEC_INFINITY: until then */
 	char detail[REASON_BYTES_MAX];
 };

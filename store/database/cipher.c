@@ -238,7 +238,7 @@ static const sqlite3_io_methods methods = {.iVersion = 2,
 					   .xShmBarrier = shm_barrier_cb,
 					   .xShmUnmap = shm_unmap_cb};
 
-static int open_cb(sqlite3_vfs *vfs KEDGE_UNUSED, const char *name, sqlite3_file *file, int flags, int *ret_flags)
+static int open_cb(sqlite3_vfs *, const char *name, sqlite3_file *file, int flags, int *ret_flags)
 {
 	struct cipher_file *f = (struct cipher_file *)file;
 	int rc;

@@ -86,7 +86,7 @@ void store_sum_record(const char *path, uint64_t applied)
 
 	sum_path(path, file);
 	if (path[0] != ':' && compute(path, &r.content_crc) && complete(path, &r))
-		(void)!file_replace_vital(file, &r, sizeof r, 0600, NULL);
+		(void)file_replace_vital(file, &r, sizeof r, 0600, NULL);
 }
 
 void store_sum_forget(const char *path)

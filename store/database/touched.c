@@ -91,7 +91,7 @@ static bool on_guest_size(const struct row *r)
 	return on_vm_part(r);
 }
 
-static bool on_address(const struct row *r KEDGE_UNUSED)
+static bool on_address(const struct row *)
 {
 	return true;
 }
@@ -256,8 +256,7 @@ static void check_widths(const struct row *r, const char *table)
 	}
 }
 
-static void change_cb(void *ctx, sqlite3 *db KEDGE_UNUSED, int op, const char *schema KEDGE_UNUSED, const char *table,
-		      sqlite3_int64 old_rowid KEDGE_UNUSED, sqlite3_int64 new_rowid KEDGE_UNUSED)
+static void change_cb(void *ctx, sqlite3 *, int op, const char *, const char *table, sqlite3_int64, sqlite3_int64)
 {
 	const struct table *t = bsearch(table, tables, ARRAY_LEN(tables), sizeof *tables, compare_table);
 	struct store *s = ctx;

@@ -369,8 +369,7 @@ static void follow_requests(struct subject *x)
 		begin_now(x, CAUSE_RESTART, "");
 }
 
-void store_apply_vm_observed(struct store *s, const struct command_vm_observed *given,
-			     struct store_result *r KEDGE_UNUSED)
+void store_apply_vm_observed(struct store *s, const struct command_vm_observed *given, struct store_result *)
 {
 	struct command_vm_observed c = *given;
 	struct store_vm vm;

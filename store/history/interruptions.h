@@ -52,7 +52,7 @@ enum interruption_end {
 };
 
 /* Stored in the log. */
-enum observation {
+enum observation : uint32_t {
 	OBSERVED_DOWN = 1,
 	OBSERVED_BOOT,
 	OBSERVED_UP,
@@ -63,7 +63,7 @@ enum observation {
 struct command_vm_observed {
 	char vm[NAME_BYTES_MAX];
 	uint64_t gen;
-	uint32_t type; /* enum observation */
+	enum observation type;
 	usec_t at;
 	uint32_t cause;     /* DOWN */
 	usec_t uncertainty; /* DOWN: it happened at most this long after @at */

@@ -59,8 +59,7 @@ void store_silences_add(struct silences *all, const struct silence *silence)
 	all->v[all->n++] = *silence;
 }
 
-static void row_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED, const struct store_resource *row,
-		   struct message_bin spec)
+static void row_cb(void *ctx, const struct resource_key *, const struct store_resource *row, struct message_bin spec)
 {
 	struct silence silence = decode(spec);
 

@@ -22,7 +22,7 @@ struct store_result;
 
 /* Both enums are stored. */
 enum job_state { JOB_PENDING, JOB_RUNNING, JOB_SUCCEEDED, JOB_FAILED, JOB_CANCELLED, JOB_STATES };
-enum job_action { JOB_ASSIGN, JOB_SUCCEED, JOB_RETRY, JOB_FAIL, JOB_CANCEL, JOB_EXPIRE, JOB_ACTIONS };
+enum job_action : uint32_t { JOB_ASSIGN, JOB_SUCCEED, JOB_RETRY, JOB_FAIL, JOB_CANCEL, JOB_EXPIRE, JOB_ACTIONS };
 
 /* Refused while a job of the same kind is active for the object. */
 struct command_job_create {
@@ -35,7 +35,7 @@ struct command_job_create {
 
 struct command_job_update {
 	char id[NAME_BYTES_MAX];
-	uint32_t action;  /* enum job_action */
+	enum job_action action;
 	uint32_t attempt; /* the current one, as the sender knows it; JOB_CANCEL ignores it */
 	uint32_t node;    /* JOB_ASSIGN */
 	char error[JOB_TEXT_BYTES_MAX];

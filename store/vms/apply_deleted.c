@@ -146,7 +146,7 @@ void store_deleted_add(struct store *s, const struct store_vm *vm)
 		continue;
 }
 
-void store_apply_vm_pruned(struct store *s, const struct command_vm_pruned *c, struct store_result *r KEDGE_UNUSED)
+void store_apply_vm_pruned(struct store *s, const struct command_vm_pruned *c, struct store_result *)
 {
 	sql_write(&s->q, "UPDATE deleted_vms SET source_flags=? WHERE uuid=?", "us", (uint64_t)c->source_flags,
 		  c->uuid);

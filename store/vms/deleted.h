@@ -70,7 +70,7 @@ usec_t store_deleted_erase_at(struct store *s, const char *project, const char *
 bool store_deleted_last_user(struct store *s, const char *project, const char *id, const char *except,
 			     struct deleted_vm *ret);
 /* Why @vm cannot be undeleted at present; 0 if its record and its disks allow it. @e may be NULL. */
-int store_deleted_check(struct store *s, const struct deleted_vm *vm, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_deleted_check(struct store *s, const struct deleted_vm *vm, struct err *e);
 
 /* For store_apply() only. */
 void store_apply_vm_erasure(struct store *s, const struct command_vm_erasure *c, struct store_result *r);

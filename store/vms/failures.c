@@ -35,7 +35,7 @@ static bool find_placed(struct store *s, const char *name, struct store_vm *ret)
 	return s->level >= FEATURE_FAILURES && store_vm(s, name, ret) && ret->owner && ret->spec.run;
 }
 
-void store_apply_vm_failed(struct store *s, const struct command_vm_failed *c, struct store_result *r KEDGE_UNUSED)
+void store_apply_vm_failed(struct store *s, const struct command_vm_failed *c, struct store_result *)
 {
 	struct store_vm vm;
 
@@ -74,7 +74,7 @@ static bool is_of_workload(struct store *s, const char *vm)
 	return ret;
 }
 
-void store_apply_vm_runs(struct store *s, const struct command_vm_runs *c, struct store_result *r KEDGE_UNUSED)
+void store_apply_vm_runs(struct store *s, const struct command_vm_runs *c, struct store_result *)
 {
 	struct store_node owner;
 	struct store_vm vm;

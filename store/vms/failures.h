@@ -10,7 +10,7 @@ enum { COMMAND_VM_FAILED = 153, COMMAND_VM_RUNS };
 #define FAILURE_CAUSE_BYTES (NAME_BYTES_MAX + REASON_BYTES_MAX + 8)
 
 /* Stored. Why a guest has ended. */
-enum failure_code {
+enum failure_code : uint32_t {
 	FAILURE_UNCODED, /* below FEATURE_FAILURE_CODES */
 	FAILURE_OTHER,   /* it may be the node's fault */
 	FAILURE_POWERED_OFF,
@@ -24,7 +24,7 @@ struct command_vm_failed {
 	bool is_repeated;
 	usec_t ran_for;
 	char reason[REASON_BYTES_MAX];
-	uint32_t code; /* enum failure_code */
+	enum failure_code code;
 };
 
 /* This generation has outlasted those that failed. */

@@ -6,7 +6,7 @@
 #include "proto/proto.h"
 
 /* The numbers are in the log. */
-enum migration_state {
+enum migration_state : uint32_t {
 	MIGRATION_NONE,
 	MIGRATION_QUEUED,   /* waits for the target's replicas, or for another migration of either node */
 	MIGRATION_COPYING,  /* memory is sent */
@@ -16,8 +16,8 @@ enum migration_state {
 };
 
 struct store_migration {
-	uint64_t id;    /* the generation that the VM has on the target */
-	uint32_t state; /* enum migration_state */
+	uint64_t id; /* the generation that the VM has on the target */
+	enum migration_state state;
 	node_id_t source, target;
 	usec_t time_limit;       /* of the copy; 0: none */
 	uint64_t started, ended; /* wall time; @ended is 0 while it is active */

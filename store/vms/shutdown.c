@@ -10,7 +10,7 @@ const struct message_type command_vm_shutdown_type = {COMMAND_VM_SHUTDOWN, "comm
 						      sizeof(struct command_vm_shutdown), ARRAY_LEN(fields), fields};
 
 /* The MOVE before it may have deleted the VM, and must still apply. */
-void store_apply_vm_shutdown(struct store *s, const struct command_vm_shutdown *c, struct store_result *r KEDGE_UNUSED)
+void store_apply_vm_shutdown(struct store *s, const struct command_vm_shutdown *c, struct store_result *)
 {
 	struct store_vm vm;
 

@@ -13,8 +13,7 @@ const struct message_type command_image_declaration_type = {COMMAND_IMAGE_DECLAR
 							    sizeof(struct command_image_declaration), ARRAY_LEN(fields),
 							    fields};
 
-void store_apply_image_declaration(struct store *s, const struct command_image_declaration *c,
-				   struct store_result *r KEDGE_UNUSED)
+void store_apply_image_declaration(struct store *s, const struct command_image_declaration *c, struct store_result *)
 {
 	if (s->level < FEATURE_DOCKER_RULES || !c->digest[0])
 		return;

@@ -26,7 +26,7 @@ static inline bool store_is_replacement(const struct store_restoring *row)
 }
 
 /* 0, or -EINVAL with the reason why the volumes of @job cannot take the place of their disks. */
-int store_check_replacements(struct store *s, const char *job, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_check_replacements(struct store *s, const char *job, struct err *e);
 
 /* For the store only. The exchange gives the rows of @job their VM, which is to start. */
 void store_apply_restore_replace(struct store *s, const struct command_restore_replace *c, struct store_result *r);

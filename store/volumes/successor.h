@@ -41,12 +41,13 @@ bool store_volume_is_pending_successor(struct store *s, const struct store_volum
 void store_volume_stamp(struct store *s, const struct store_volume *v, char ret[SUCCESSOR_STAMP_BYTES]);
 
 /* 0, or PROTO_E_CONFLICT with the reason why @v cannot get a successor now. */
-int store_check_replaceable(struct store *s, const struct store_volume *v, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_check_replaceable(struct store *s, const struct store_volume *v, struct err *e);
 
 /* Find both volumes. -EINVAL: the copy has become useless. -EAGAIN: it must be repeated. @ret_is_complete: the
  * successor has enough replicas in sync. */
-int store_check_successor(struct store *s, const struct command_successor_end *c, struct store_volume *ret_original,
-			  struct store_volume *ret_successor, bool *ret_is_complete, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int store_check_successor(struct store *s, const struct command_successor_end *c,
+					struct store_volume *ret_original, struct store_volume *ret_successor,
+					bool *ret_is_complete, struct err *e);
 
 /* For the store only. @successor takes the name and the place of @original, which gets its name and no VM. */
 void store_volume_exchange(struct store *s, struct store_volume *original, struct store_volume *successor);

@@ -34,14 +34,14 @@ static void check_inside(const char *path)
 	buf_free(&framed);
 }
 
-static int list_files(const void *ctx KEDGE_UNUSED, const char *directory, struct buf *ret, struct err *e KEDGE_UNUSED)
+static int list_files(const void *, const char *directory, struct buf *ret, struct err *)
 {
 	check_inside(directory);
 	buf_printf(ret, "%s/a.yaml", directory);
 	return 0;
 }
 
-static int read_file(const void *ctx, const char *path, struct buf *ret, struct err *e KEDGE_UNUSED)
+static int read_file(const void *ctx, const char *path, struct buf *ret, struct err *)
 {
 	const struct buf *input = ctx;
 

@@ -16,7 +16,7 @@
 
 static bool knows_secret;
 
-int target_submit(struct target *t KEDGE_UNUSED, struct target_request *r, struct err *e KEDGE_UNUSED)
+int target_submit(struct target *, struct target_request *r, struct err *)
 {
 	CHECK(r->kind == TARGET_FLUSH || (knows_secret && r->offset < SIZE && r->length <= SIZE - r->offset));
 	if (r->done)
@@ -25,12 +25,12 @@ int target_submit(struct target *t KEDGE_UNUSED, struct target_request *r, struc
 	return 0;
 }
 
-int target_step(struct target *t KEDGE_UNUSED, int fd, struct err *e KEDGE_UNUSED)
+int target_step(struct target *, int fd, struct err *)
 {
 	return fd >= 0;
 }
 
-bool target_is_idle(const struct target *t KEDGE_UNUSED)
+bool target_is_idle(const struct target *)
 {
 	return true;
 }

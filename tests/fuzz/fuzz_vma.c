@@ -43,14 +43,13 @@ void fuzz_begin(void)
 	CHECK(file >= 0);
 }
 
-static int watch(unsigned percent, struct err *e KEDGE_UNUSED)
+static int watch(unsigned percent, struct err *)
 {
 	CHECK(percent <= 100);
 	return 0;
 }
 
-static int sink(void *vma, unsigned device, uint64_t offset, const uint8_t *data KEDGE_UNUSED, size_t n,
-		struct err *e KEDGE_UNUSED)
+static int sink(void *vma, unsigned device, uint64_t offset, const uint8_t *, size_t n, struct err *)
 {
 	uint64_t size = 0;
 

@@ -55,41 +55,38 @@ static int transferred(usec_t began, uint64_t offset, ssize_t n, uint64_t *count
 	return (int)n;
 }
 
-static int on_read(const char *path KEDGE_UNUSED, char *p, size_t n, off_t at, struct fuse_file_info *f KEDGE_UNUSED)
+static int on_read(const char *, char *p, size_t n, off_t at, struct fuse_file_info *)
 {
 	usec_t began = clock_boottime();
 
 	return transferred(began, (uint64_t)at, pread(disk.backing, p, n, at), &disk.read);
 }
 
-static int on_write(const char *path KEDGE_UNUSED, const char *p, size_t n, off_t at,
-		    struct fuse_file_info *f KEDGE_UNUSED)
+static int on_write(const char *, const char *p, size_t n, off_t at, struct fuse_file_info *)
 {
 	usec_t began = clock_boottime();
 
 	return transferred(began, (uint64_t)at, pwrite(disk.backing, p, n, at), &disk.written);
 }
 
-static int on_fsync(const char *path KEDGE_UNUSED, int is_data KEDGE_UNUSED, struct fuse_file_info *f KEDGE_UNUSED)
+static int on_fsync(const char *, int, struct fuse_file_info *)
 {
 	disk.flushes++;
 	take_time(clock_boottime(), disk.flush_us);
 	return 0;
 }
 
-static int on_fallocate(const char *path KEDGE_UNUSED, int mode KEDGE_UNUSED, off_t at, off_t n,
-			struct fuse_file_info *f KEDGE_UNUSED)
+static int on_fallocate(const char *, int, off_t at, off_t n, struct fuse_file_info *)
 {
 	return fallocate(disk.backing, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, at, n) < 0 ? -errno : 0;
 }
 
-static int on_getattr(const char *path KEDGE_UNUSED, struct stat *ret, struct fuse_file_info *f KEDGE_UNUSED)
+static int on_getattr(const char *, struct stat *ret, struct fuse_file_info *)
 {
 	return fstat(disk.backing, ret) < 0 ? -errno : 0;
 }
 
-static int on_setxattr(const char *path KEDGE_UNUSED, const char *name, const char *value, size_t n,
-		       int flags KEDGE_UNUSED)
+static int on_setxattr(const char *, const char *name, const char *value, size_t n, int)
 {
 	char text[64] = "", *rest = text;
 
@@ -102,7 +99,7 @@ static int on_setxattr(const char *path KEDGE_UNUSED, const char *name, const ch
 	return *rest ? -EINVAL : 0;
 }
 
-static int on_getxattr(const char *path KEDGE_UNUSED, const char *name, char *ret, size_t n)
+static int on_getxattr(const char *, const char *name, char *ret, size_t n)
 {
 	if (strcmp(name, "user.counts") != 0)
 		return -ENODATA;
@@ -110,7 +107,7 @@ static int on_getxattr(const char *path KEDGE_UNUSED, const char *name, char *re
 			disk.written);
 }
 
-static void *on_init(struct fuse_conn_info *connection KEDGE_UNUSED, struct fuse_config *config)
+static void *on_init(struct fuse_conn_info *, struct fuse_config *config)
 {
 	config->direct_io = 1;
 	config->attr_timeout = 24 * 3600;

@@ -67,7 +67,7 @@ static void look_at(struct world *w, struct host *h, struct process *p)
 		sim_violate(w, "L64", "node %u still creates a QEMU for a past generation of %s", h->id, p->vm);
 }
 
-static void look_event(struct world *w, struct event *e KEDGE_UNUSED)
+static void look_event(struct world *w, struct event *)
 {
 	for (struct host *h = w->hosts + 1; h <= w->hosts + SIM_NODES; h++)
 		for (struct process *p = h->processes; p < h->processes + SIM_PROCESSES; p++)

@@ -150,8 +150,7 @@ static void open_store(struct host *h)
 }
 
 /* L59: in every third history, the store sometimes stands still for as long as a large entry takes. */
-static enum consensus_admission admit_cb(void *host, uint64_t index, const void *entry KEDGE_UNUSED,
-					 size_t n KEDGE_UNUSED)
+static enum consensus_admission admit_cb(void *host, uint64_t index, const void *, size_t)
 {
 	struct host *h = host;
 	struct world *w = world_of(host);

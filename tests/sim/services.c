@@ -31,7 +31,7 @@ static usec_t now_cb(void *ctx)
 	return ((struct sim_service *)ctx)->w->now;
 }
 
-static void wake_cb(void *ctx KEDGE_UNUSED, enum bridge_side side KEDGE_UNUSED)
+static void wake_cb(void *, enum bridge_side)
 {
 	/* Both sides poll. */
 }
@@ -83,7 +83,7 @@ static void read_step(struct sim_service *s, const struct bridge_state *copy)
 		sim_violate(s->w, "P4", "a read on node %u misses an earlier change", s->h->id);
 }
 
-static void done_cb(void *ctx, int status, const struct store_result *result KEDGE_UNUSED)
+static void done_cb(void *ctx, int status, const struct store_result *)
 {
 	struct sim_service *s = ctx;
 

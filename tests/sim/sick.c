@@ -82,7 +82,7 @@ static void stall_engines(struct world *w)
 					until;
 }
 
-static void fault_event(struct world *w, struct event *e KEDGE_UNUSED)
+static void fault_event(struct world *w, struct event *)
 {
 	if (!sick.is_on || w->healing)
 		return;

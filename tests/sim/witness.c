@@ -42,7 +42,7 @@ static void set_profile(struct world *w, enum timing_state state)
 	sim_log(w, "timing state %d is proposed", (int)state);
 	command_begin(&head, &entry);
 	message_encode(&command_timing_type, &(struct command_timing){.state = state}, &entry);
-	(void)!consensus_propose(h->consensus, entry.data, entry.len, sim_ignore, NULL);
+	(void)consensus_propose(h->consensus, entry.data, entry.len, sim_ignore, NULL);
 	buf_free(&entry);
 }
 

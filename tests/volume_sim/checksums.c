@@ -9,7 +9,7 @@
 
 #define ROT 0x40000000U /* no guest writes this bit */
 
-static int read_page(void *ctx, uint64_t page, void *ret, bool may_block KEDGE_UNUSED)
+static int read_page(void *ctx, uint64_t page, void *ret, bool)
 {
 	const struct vs_node *n = ctx;
 

@@ -252,7 +252,7 @@ static void stop(struct site *site)
 	vs_end(&site->sim);
 }
 
-static void stepped(struct vsim *s KEDGE_UNUSED, unsigned node KEDGE_UNUSED)
+static void stepped(struct vsim *, unsigned)
 {
 }
 

@@ -120,7 +120,7 @@ static void state_event(struct vsim *s, struct vs_event *e)
 	volume_core_state_written(site_replica_of(s, e)->core, e->b, 0);
 }
 
-static void fx_state_write(void *ctx, const struct volume_state *state KEDGE_UNUSED, uint64_t seq)
+static void fx_state_write(void *ctx, const struct volume_state *, uint64_t seq)
 {
 	use_disk(ctx, sync_cost(ctx), state_event)->b = seq;
 }
@@ -130,7 +130,7 @@ static void intents_event(struct vsim *s, struct vs_event *e)
 	volume_core_intents_written(site_replica_of(s, e)->core, 0);
 }
 
-static void fx_intents_write(void *ctx, const uint8_t *bits KEDGE_UNUSED)
+static void fx_intents_write(void *ctx, const uint8_t *)
 {
 	(void)use_disk(ctx, sync_cost(ctx), intents_event);
 }
@@ -141,7 +141,7 @@ static void map_event(struct vsim *s, struct vs_event *e)
 }
 
 /* Maps lie close together, and share a sync. */
-static void fx_map_write(void *ctx, uint32_t extent, const struct volume_ballot *stamps KEDGE_UNUSED)
+static void fx_map_write(void *ctx, uint32_t extent, const struct volume_ballot *)
 {
 	use_disk(ctx, sync_cost(ctx) / 16, map_event)->b = extent;
 }
@@ -180,7 +180,7 @@ static void pump(struct vsim *s, struct vs_event *e)
 		(void)vs_after(s, n->link_free_at - socket - s->now, pump, e->node);
 }
 
-static void fx_send(void *ctx, node_id_t node KEDGE_UNUSED, const struct volume_frame *f)
+static void fx_send(void *ctx, node_id_t, const struct volume_frame *f)
 {
 	struct site_replica *r = ctx;
 	struct site_node *n = node_of(r);
@@ -201,7 +201,7 @@ static void link_event(struct vsim *s, struct vs_event *e)
 	volume_core_link_up(site_replica_of(s, e)->core, 3 - e->node);
 }
 
-static void fx_unlink(void *ctx, node_id_t node KEDGE_UNUSED)
+static void fx_unlink(void *ctx, node_id_t)
 {
 	(void)site_after(ctx, 50 * USEC_PER_MS, link_event);
 }
@@ -240,21 +240,20 @@ void site_tick(struct vsim *s, struct vs_event *e)
 		(void)vs_after(s, TICK, site_tick, e->node);
 }
 
-static void *fx_buffer(void *ctx, uint64_t length KEDGE_UNUSED)
+static void *fx_buffer(void *ctx, uint64_t)
 {
 	return ((struct site_replica *)ctx)->site->zeroes;
 }
 
-static void fx_buffer_free(void *ctx KEDGE_UNUSED, void *p KEDGE_UNUSED, uint64_t length KEDGE_UNUSED)
+static void fx_buffer_free(void *, void *, uint64_t)
 {
 }
 
-static void fx_data_free(void *ctx KEDGE_UNUSED, void *p KEDGE_UNUSED)
+static void fx_data_free(void *, void *)
 {
 }
 
-static bool fx_is_zero(void *ctx KEDGE_UNUSED, const void *data KEDGE_UNUSED, uint64_t at KEDGE_UNUSED,
-		       uint64_t length KEDGE_UNUSED)
+static bool fx_is_zero(void *, const void *, uint64_t, uint64_t)
 {
 	return false;
 }

@@ -102,7 +102,7 @@ static unsigned long number_in(const char *variable)
 	return text ? strtoul(text, NULL, 10) : 1;
 }
 
-static void a_year_keeps_the_rules(void **state KEDGE_UNUSED)
+static void a_year_keeps_the_rules(void **)
 {
 	for (unsigned long i = 0; i < number_in("KEDGE_YEARS"); i++) {
 		const unsigned short seed = (unsigned short)(number_in("KEDGE_TEST_SEED") + i);
@@ -123,7 +123,7 @@ static void a_year_keeps_the_rules(void **state KEDGE_UNUSED)
 	}
 }
 
-static void injected_bugs_are_caught(void **state KEDGE_UNUSED)
+static void injected_bugs_are_caught(void **)
 {
 	static const char *const expected[BUGS] = {
 		[BUG_NO_RESERVE] = "N+1",

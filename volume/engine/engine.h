@@ -34,8 +34,8 @@ struct engine_config {
 
 /* [loop] Begin to serve. -EWOULDBLOCK: the folder has an engine; -ENOENT: no node of the store has this folder;
  * -EBADMSG: the store makes no sense. */
-int engine_new(struct uv_loop_s *loop, const struct engine_config *config, struct engine **ret,
-	       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int engine_new(struct uv_loop_s *loop, const struct engine_config *config, struct engine **ret,
+			     struct err *e);
 
 /* [loop] End all connections, let I/O end, close. @cb when all is closed and freed. */
 void engine_close(struct engine *g, void (*cb)(void *ctx), void *ctx);

@@ -281,12 +281,12 @@ static bool give_up(struct engine *g, const struct engine_drop *d, bool sets_asi
 	return true;
 }
 
-static bool drop(struct engine *g, const void *msg, int fd KEDGE_UNUSED)
+static bool drop(struct engine *g, const void *msg, int)
 {
 	return give_up(g, msg, false);
 }
 
-static bool set_aside(struct engine *g, const void *msg, int fd KEDGE_UNUSED)
+static bool set_aside(struct engine *g, const void *msg, int)
 {
 	return give_up(g, msg, true);
 }
@@ -382,7 +382,7 @@ static bool door(struct engine *g, const void *msg, int fd)
 	return fd >= 0;
 }
 
-static bool rows_confirmed(struct engine *g, const void *msg, int fd KEDGE_UNUSED)
+static bool rows_confirmed(struct engine *g, const void *msg, int)
 {
 	pools_confirm_rows(g, ((const struct engine_pools *)msg)->owner);
 	return true;

@@ -434,7 +434,7 @@ int sock_new(struct engine *g, struct sock **ret, struct err *e);
 void sock_close(struct sock *s, void (*cb)(void *ctx), void *ctx);
 void sock_send_all(struct sock *s, const struct message_type *type, const void *msg);
 void caller_send(struct caller *c, const void *p, size_t n);                            /* may end it */
-int caller_send_fd(struct caller *c, const void *p, size_t n, int fd) KEDGE_MUST_CHECK; /* at once, or not */
+[[nodiscard]] int caller_send_fd(struct caller *c, const void *p, size_t n, int fd);    /* at once, or not */
 bool caller_is_slow(const struct caller *c); /* something waits until it reads */
 void caller_end(struct caller *c);
 

@@ -30,11 +30,11 @@ void label_turn(struct vol *v, usec_t now);
 struct label_claim label_claim_of(const struct vol *v);
 
 /* [worker] -EREMOTE: the directory of @v in its pool must be neither opened nor erased. */
-int label_check_files(const struct vol *v, const struct label_claim *claim, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int label_check_files(const struct vol *v, const struct label_claim *claim, struct err *e);
 /* [worker] If the row names files with another node's label, replace that by @content. They may fail to open, and a
  * FORCE then clears the replica ID by which they were recognized. */
 void label_adopt(const struct vol *v, const struct label_claim *claim, const struct buf *content);
 /* [worker] Before missing files are replaced. -EMEDIUMTYPE: the pool has the disk of another node. */
-int label_check_disk(const struct vol *v, const struct label_claim *claim, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int label_check_disk(const struct vol *v, const struct label_claim *claim, struct err *e);
 
 #endif

@@ -6,7 +6,7 @@
 #include "volume/engine/engine_internal.h"
 
 /* [worker] Durably sets the intents of extents whose stamps are damaged or above *active*. @sums may be NULL. */
-int stamps_open(const struct vol *v, struct volume_replica *r, struct sums *sums, struct volume_stamps **ret,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stamps_open(const struct vol *v, struct volume_replica *r, struct sums *sums,
+			      struct volume_stamps **ret, struct err *e);
 
 #endif

@@ -32,7 +32,7 @@ struct static_store {
 
 /* Read @path. The result is free()d. -EBADMSG: a line makes no sense, named by its number; -ENOENT; or another errno.
  */
-int static_read(const char *path, struct static_store **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int static_read(const char *path, struct static_store **ret, struct err *e);
 
 /* [any] NULL: not there. */
 const struct static_volume *static_volume_find(const struct static_store *s, const char *name);
@@ -41,17 +41,18 @@ const struct static_node *static_node_of(const struct static_store *s, const cha
 
 /* What the engine of node @from asks for. 0; -EAGAIN: the epoch is another one by now; -EINVAL: the rules of section 1
  * forbid it; or the errno of the file. */
-int static_change(const char *path, const char *volume, node_id_t from, const struct volume_change *change,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int static_change(const char *path, const char *volume, node_id_t from,
+				const struct volume_change *change, struct err *e);
 
 /* REPORT: the engine of @node opened its replica, whose files have room for @size bytes. A replica id and, for the
  * first primary, an incarnation that are not known yet are taken over. */
-int static_report(const char *path, const char *volume, node_id_t node, const uint8_t replica[VOLUME_ID_BYTES],
-		  uint64_t incarnation, uint64_t size, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int static_report(const char *path, const char *volume, node_id_t node,
+				const uint8_t replica[VOLUME_ID_BYTES], uint64_t incarnation, uint64_t size,
+				struct err *e);
 
 /* What the leader or an administrator does: `kedge-vol --propose FILE WORDS...`. -EINVAL with the grammar or with the
  * rule that forbids it; nothing was changed then. The file is made where it is missing. */
-int static_propose(const char *path, int argc, char **argv, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int static_propose(const char *path, int argc, char **argv, struct err *e);
 
 /* The grammar of the words, for --help. */
 extern const char static_propose_help[];

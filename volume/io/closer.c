@@ -126,11 +126,11 @@ static bool close_unless_in_use(int table, const char *number)
 	return true;
 }
 
-static void interrupt_cb(int number KEDGE_UNUSED)
+static void interrupt_cb(int)
 {
 }
 
-static _Noreturn void watch_engine(sigset_t blocked)
+[[noreturn]] static void watch_engine(sigset_t blocked)
 {
 	struct pollfd engine = {.fd = closer.engine_fd, .events = POLLIN};
 	usec_t kill_at = USEC_INFINITY;

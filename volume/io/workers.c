@@ -101,7 +101,7 @@ static void work_cb(uv_work_t *work)
 	j->run(j);
 }
 
-static void worked_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void worked_cb(uv_work_t *work, int)
 {
 	finish(CONTAINER_OF(work, struct job, work));
 }

@@ -22,8 +22,8 @@ struct link_callbacks {
 };
 
 /* Takes @fd, also on failure. @bytes_max: in a direction, at most RECORD_SESSION_BYTES_MAX. */
-int link_new(struct uv_loop_s *loop, int fd, const struct bulk_handover *h, uint64_t bytes_max,
-	     const struct link_callbacks *cb, struct link **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int link_new(struct uv_loop_s *loop, int fd, const struct bulk_handover *h, uint64_t bytes_max,
+			   const struct link_callbacks *cb, struct link **ret, struct err *e);
 
 node_id_t link_node(const struct link *l);
 

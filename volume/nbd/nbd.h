@@ -100,8 +100,8 @@ extern const struct nbd_limits nbd_limits_default;
 /* [loop] Listen on @path, over what an earlier process left there. @callbacks is copied; @limits too, NULL for the
  * default. -ENAMETOOLONG: the path is too long for a socket. -EINVAL: limits that let some request never begin. Or the
  * errno of socket, bind or listen. */
-int nbd_server_new(struct uv_loop_s *loop, const char *path, const struct nbd_callbacks *callbacks,
-		   const struct nbd_limits *limits, struct nbd_server **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int nbd_server_new(struct uv_loop_s *loop, const char *path, const struct nbd_callbacks *callbacks,
+				 const struct nbd_limits *limits, struct nbd_server **ret, struct err *e);
 
 /* [loop] A server that does not listen: it serves only the connected socket @fd, which it takes. */
 struct nbd_server *nbd_server_adopt(struct uv_loop_s *loop, int fd, const struct nbd_callbacks *callbacks,

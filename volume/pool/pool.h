@@ -137,12 +137,12 @@ void place_choose(struct vol *v, bool may_rebuild);
 /* Why the files in the chosen pool cannot be opened. False: they can. */
 bool place_problem(const struct vol *v, char ret[REASON_BYTES_MAX]);
 /* [worker] pool_locate() in the chosen pool, except that moves which lead in a circle count as none. */
-int place_look(const struct vol *v, struct move_name *at) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_look(const struct vol *v, struct move_name *at);
 /* [worker] The same, before the files are opened. */
-int place_locate(const struct vol *v, uint64_t owner, struct move_name *at, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_locate(const struct vol *v, uint64_t owner, struct move_name *at, struct err *e);
 /* [worker] The last step of an opening, and that of an erasure. */
-int place_settle(const struct vol *v, struct err *e) KEDGE_MUST_CHECK;
-int place_forget(const struct vol *v) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_settle(const struct vol *v, struct err *e);
+[[nodiscard]] int place_forget(const struct vol *v);
 /* Continue the search in the pool that @move leads to. */
 void place_follow(struct vol *v, const struct move_name *move);
 /* Opening has failed with @rc. If the pool or the files are missing, a move may have ended without a report. */

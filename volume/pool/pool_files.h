@@ -28,19 +28,19 @@ struct live_files {
 
 /* Before a replica is opened or erased. If the move @at has led here, its copy gets the name of the replica. 1: the
  * replica has left by the move that @at names then. */
-int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_name *at) KEDGE_MUST_CHECK;
+[[nodiscard]] int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_name *at);
 
 /* Remove what earlier moves have left in both pools, and make the directory for the copy. Returns its descriptor.
  * -ESTALE, -EBADMSG: see pool_tidy(). */
-int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
-	       uint64_t owner, uint32_t branch) KEDGE_MUST_CHECK;
+[[nodiscard]] int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES],
+			     const struct move_name *move, uint64_t owner, uint32_t branch);
 
 /* The last steps of V56. The copy may be missing because its pool was unmounted. After an error with @ret_is_renamed,
  * only pool_locate() can tell whether the original was given up. */
-int pool_check_copy(const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move) KEDGE_MUST_CHECK;
-int pool_give_up(const char *from, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
-		 bool *ret_is_renamed) KEDGE_MUST_CHECK;
-int pool_name_copy(const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move) KEDGE_MUST_CHECK;
+[[nodiscard]] int pool_check_copy(const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move);
+[[nodiscard]] int pool_give_up(const char *from, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
+			       bool *ret_is_renamed);
+[[nodiscard]] int pool_name_copy(const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move);
 
 enum pool_tidying {
 	TIDY_COPIES = 1,   /* of unfinished moves, and the files of originals that were given up */

@@ -17,10 +17,10 @@ struct place_note {
 };
 
 /* After an error with @ret_may_count, the file may have the new content. */
-int notes_put_place(const char *dir, const struct place_note *note, bool *ret_may_count) KEDGE_MUST_CHECK;
-int notes_remove_place(const char *dir, const uint8_t id[VOLUME_ID_BYTES]) KEDGE_MUST_CHECK;
+[[nodiscard]] int notes_put_place(const char *dir, const struct place_note *note, bool *ret_may_count);
+[[nodiscard]] int notes_remove_place(const char *dir, const uint8_t id[VOLUME_ID_BYTES]);
 /* At the start: append a struct place_note for each, and remove unfinished notes. */
-int notes_read_places(const char *dir, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int notes_read_places(const char *dir, struct buf *ret, struct err *e);
 
 /* V58: the highest epoch that a replica has obeyed. It is not synced, so it counts only until the next reboot. A note
  * that cannot be written is removed. */
@@ -35,7 +35,7 @@ struct speeds_note {
 	usec_t usual[PACE_CLASSES];
 };
 
-int notes_put_speeds(const char *dir, const char *pool, const struct speeds_note *note) KEDGE_MUST_CHECK;
+[[nodiscard]] int notes_put_speeds(const char *dir, const char *pool, const struct speeds_note *note);
 /* The times are 0 if the note is missing or damaged, or names another disk. */
 struct speeds_note notes_read_speeds(const char *dir, const char *pool, uint64_t identity);
 
@@ -49,7 +49,7 @@ struct cleanup_note {
 
 /* [any] */
 void notes_add_cleanup(const struct cleanup_note *note, struct buf *text);
-int notes_put_cleanup(const char *dir, const struct buf *text) KEDGE_MUST_CHECK;
+[[nodiscard]] int notes_put_cleanup(const char *dir, const struct buf *text);
 /* Append a struct cleanup_note for each line that can be read. */
 void notes_read_cleanup(const char *dir, struct buf *ret);
 

@@ -25,6 +25,6 @@ void cipher_encrypt(struct cipher *c, uint64_t offset, void *data, uint64_t leng
 void cipher_decrypt(struct cipher *c, uint64_t offset, void *data, uint64_t length);
 
 /* Blocks. Read a file that holds exactly one raw key. */
-int cipher_read_key(const char *path, uint8_t ret[CIPHER_KEY_BYTES], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cipher_read_key(const char *path, uint8_t ret[CIPHER_KEY_BYTES], struct err *e);
 
 #endif

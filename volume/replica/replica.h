@@ -43,12 +43,12 @@ extern const struct volume_sys volume_sys_kernel;
  * -EEXIST: @dir is there. -EINVAL: the size is 0, not whole sectors, or above VOLUME_SIZE_MAX. -ENAMETOOLONG. -ENOSPC:
  * no room for `meta` (`data` and `epochs` take room as they are written). -EFBIG: the file system has no files that
  * large. Else what the system call said. */
-int volume_replica_create(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
-			  const struct volume_sys *sys, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_create(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
+					const struct volume_sys *sys, struct err *e);
 /* [worker] The same, for a volume that may be encrypted. */
-int volume_replica_create_as(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
-			     const struct volume_encryption *encryption, const struct volume_sys *sys,
-			     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_create_as(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
+					   const struct volume_encryption *encryption, const struct volume_sys *sys,
+					   struct err *e);
 
 /* ---- opening and closing ---- */
 
@@ -78,8 +78,8 @@ struct volume_replica_options {
  * -EWOULDBLOCK: another process has it open. -ENOENT: no such folder or file. -EBADMSG: damage; nothing was changed.
  * -ENOTSUP: a newer format. -ESTALE: the folder was replaced while waiting. -EXDEV: its files are on several file
  * systems. -ENOMEM. Else what the system call said. */
-int volume_replica_open(const char *dir, const struct volume_replica_options *options, struct volume_replica **ret,
-			struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_open(const char *dir, const struct volume_replica_options *options,
+				      struct volume_replica **ret, struct err *e);
 
 /* [worker] Close the descriptors: the lock goes when the last request on `data` has ended. Makes nothing durable.
  * NULL is fine. Returns NULL. */
@@ -87,7 +87,7 @@ struct volume_replica *volume_replica_close(struct volume_replica *r);
 
 /* [worker] All its I/O has ended, in order: what is here goes by the name @name (not 0) until something is written. So
  * a copy can tell that it has all of it. Nothing waits for the disk. -EIO: poisoned. */
-int volume_replica_leave(struct volume_replica *r, uint64_t name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_leave(struct volume_replica *r, uint64_t name, struct err *e);
 
 /* [any] What was read or written last; valid until the next call that writes. Its size is the volume's by now. */
 const struct volume_super *volume_replica_super(const struct volume_replica *r);
@@ -108,11 +108,11 @@ int volume_replica_data(const struct volume_replica *r);
 
 /* [worker] Make @s durable (V1). Its incarnation and `lost` must be those of now, its promised no lower, and its origin
  * is ignored: all of that is the replica's own affair; a caller that breaks this ends the process. -EIO: poisoned. */
-int volume_replica_write_state(struct volume_replica *r, const struct volume_state *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_write_state(struct volume_replica *r, const struct volume_state *s, struct err *e);
 
 /* [worker] Make the intents what @bits says, with one fdatasync for all of them (V14). To take bits off, the maps of
  * their extents must be durable: see volume_replica_clear(). -EIO: poisoned. */
-int volume_replica_write_intents(struct volume_replica *r, const uint8_t *bits, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_write_intents(struct volume_replica *r, const uint8_t *bits, struct err *e);
 
 /* The stamps of an extent, VOLUME_EXTENT_BLOCKS of them. */
 struct volume_map_write {
@@ -123,15 +123,15 @@ struct volume_map_write {
 /* [worker] Write the maps of @n extents, and wait until they are durable if @durable. The intent of each must be set
  * (else a torn page would be damage, V30): a caller that breaks this ends the process. -ENOSPC or another errno of a
  * write: nothing is lost, the intents stay. -EIO from fdatasync: poisoned. */
-int volume_replica_write_maps(struct volume_replica *r, const struct volume_map_write *maps, size_t n, bool durable,
-			      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_write_maps(struct volume_replica *r, const struct volume_map_write *maps, size_t n,
+					    bool durable, struct err *e);
 
 /* [worker] V16: the maps of @n extents durable, then their intents off, durable. Errors as of the two. */
-int volume_replica_clear(struct volume_replica *r, const struct volume_map_write *maps, size_t n,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_clear(struct volume_replica *r, const struct volume_map_write *maps, size_t n,
+				       struct err *e);
 
 /* [worker] fdatasync of `data`. -EIO: poisoned; the true reason is in @e. */
-int volume_replica_sync(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_sync(struct volume_replica *r, struct err *e);
 
 /* [any] The engine's own I/O on `data` failed: from now on every call says -EIO (V13). */
 void volume_replica_poison(struct volume_replica *r);
@@ -139,17 +139,17 @@ void volume_replica_poison(struct volume_replica *r);
 /* [any worker, beside other calls] Let the kernel write back `data`, by a descriptor of its own: each descriptor is
  * told of an error once, and whoever flushes by the other one must be told too. So that what follows need not wait for
  * it. -EIO: it failed. -EMFILE or the like. */
-int volume_replica_write_back(const struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_write_back(const struct volume_replica *r, struct err *e);
 
 /* [any worker, beside other calls] The same without a flush of the device or the journal. It fails only if data was
  * lost. */
-int volume_replica_drain(const struct volume_replica *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_drain(const struct volume_replica *r);
 
 /* [worker] Let the volume have @size bytes, more than it has: zeroes, stamps of (0,0) and no intents where it grows,
  * all durable before the size is. A crash in between leaves the old size, and files that may be larger; the same call
  * mends that. -ENOSPC, -EDQUOT, -EFBIG or another errno of making files larger, -ENOMEM: the size is the old one,
  * nothing is lost. -EIO: poisoned. */
-int volume_replica_grow(struct volume_replica *r, uint64_t size, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_grow(struct volume_replica *r, uint64_t size, struct err *e);
 
 #define VOLUME_FAILED_MARK "failed" /* a file in its folder: something failed, and no incarnation has begun since */
 
@@ -161,22 +161,22 @@ void volume_replica_mark_failed(const struct volume_replica *r);
 /* [worker] V25: throw away the stamps of a replica that is not in sync, before it joins. Its data stays, under intents,
  * for V44. It gets active (0,0), a fresh incarnation; `promised` stays (V1). No I/O may run on `data`. A crash in
  * between leaves it `lost`, and it must be blanked again. -EIO: poisoned. */
-int volume_replica_blank(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_blank(struct volume_replica *r, struct err *e);
 
 /* [worker] An administrator says that a lost replica whose files were copied or restored is the right one all the same
  * (V31): it counts as it is, in a fresh incarnation. -EIO: poisoned. */
-int volume_replica_accept(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_accept(struct volume_replica *r, struct err *e);
 
 /* [worker] The same for the copy of a replica that was left as @name, where that was the last that happened to it: it
  * has lost nothing but what a power cut takes. -ESTALE: it is another one. -EBADMSG: the copy is not whole. */
-int volume_replica_accept_moved(struct volume_replica *r, uint64_t name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_accept_moved(struct volume_replica *r, uint64_t name, struct err *e);
 
 /* ---- the seal (V35) ---- */
 
 /* [worker] Seal the replica under @name, once after opening it. Whoever opens the file `seal` from now on waits until
  * volume_replica_break_seal(), and this process gets SIGIO.
  * -ENOLCK: it has no seal (no room, or a file system without leases), and works all the same. -EIO: poisoned. */
-int volume_replica_seal(struct volume_replica *r, uint64_t name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_seal(struct volume_replica *r, uint64_t name, struct err *e);
 
 /* [any] Has somebody tried to open the seal? Does not block. */
 bool volume_replica_seal_is_wanted(const struct volume_replica *r);
@@ -195,16 +195,16 @@ bool volume_replica_is_sealed_copy(struct volume_replica *r, struct volume_copy 
 
 /* [worker] The store has accepted that copy: it counts in a fresh incarnation, with all intents set. -EIO: poisoned.
  * -ENOMEM. */
-int volume_replica_accept_sealed(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_accept_sealed(struct volume_replica *r, struct err *e);
 
 /* ---- checksums (V43) ---- */
 
 /* [worker] Open the checksums, or begin them anew. @is_idle: no I/O on `data` has begun since the replica was opened.
  * The caller frees the result before it closes @r. */
-int volume_replica_open_sums(struct volume_replica *r, bool is_idle, struct sums **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_open_sums(struct volume_replica *r, bool is_idle, struct sums **ret, struct err *e);
 
 /* [worker] Required before `data` changes without them. -EIO: poisoned. */
-int volume_replica_drop_sums(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_drop_sums(struct volume_replica *r, struct err *e);
 
 /* ---- the map ---- */
 
@@ -212,8 +212,8 @@ int volume_replica_drop_sums(struct volume_replica *r, struct err *e) KEDGE_MUST
  * failure. -EBADMSG: damage (where the intent was set at open, the page does not count and is not to be read, V30).
  * The way out without the other replicas: set the extent's intent, and its blocks count as written in `promised`: they
  * are then compared where they might have been skipped. */
-int volume_replica_read_map(struct volume_replica *r, uint32_t extent, struct volume_ballot *ret,
-			    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int volume_replica_read_map(struct volume_replica *r, uint32_t extent, struct volume_ballot *ret,
+					  struct err *e);
 
 /* [any worker, beside other calls] The first extent from @from on whose map or data is not a hole, or the number of
  * extents: all between have (0,0) there. */

@@ -22,15 +22,15 @@ void replica_move_free(struct replica_move *m);
 
 /* [any] Let go of the replica, even while replica_move_begin(), _copy() or _complete() waits for the new disk. That
  * call will fail or do no harm. Only replica_move_free() may follow. False: try again. */
-bool replica_move_detach(struct replica_move *m) KEDGE_MUST_CHECK;
+[[nodiscard]] bool replica_move_detach(struct replica_move *m);
 
 /* [any] After each write to a file of @r. @r may be NULL. */
 void replica_move_note(struct volume_replica *r, enum move_file file, uint64_t offset, uint64_t length);
 
 /* Create the files in the empty directory @folder, which this takes. */
-int replica_move_begin(struct replica_move *m, int folder, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int replica_move_begin(struct replica_move *m, int folder, struct err *e);
 /* Copy up to MOVE_BATCH_BYTES, sync them and read them back. After an error, the move must be given up. */
-int replica_move_copy(struct replica_move *m, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int replica_move_copy(struct replica_move *m, struct err *e);
 
 struct move_progress {
 	uint64_t left;   /* bytes */
@@ -39,12 +39,12 @@ struct move_progress {
 struct move_progress replica_move_progress(struct replica_move *m);
 
 /* [any] While nothing else uses the replica: take its metadata from memory. */
-int replica_move_take_meta(struct replica_move *m, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int replica_move_take_meta(struct replica_move *m, struct err *e);
 /* Make the copy durable. It is a replica in the same incarnation if nothing is left to copy, and the original was not
  * used since replica_move_take_meta(). */
-int replica_move_complete(struct replica_move *m, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int replica_move_complete(struct replica_move *m, struct err *e);
 /* Last of all. The original is poisoned if a write to it turns out to have failed. */
-int replica_move_check(struct replica_move *m, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int replica_move_check(struct replica_move *m, struct err *e);
 /* The copy is the directory @dir now. The descriptors of the replica keep their numbers. It has no seal. */
 void replica_move_adopt(struct replica_move *m, const char *dir);
 

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-_Static_assert(SECTORS_PER_BLOCK == 16, "a block's bits fit into uint16_t");
+static_assert(SECTORS_PER_BLOCK == 16, "a block's bits fit into uint16_t");
 
 struct sectors {
 	uint64_t mark;

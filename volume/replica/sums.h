@@ -40,7 +40,7 @@ struct sums_options {
 };
 
 /* Takes @files, also on failure. -ESTALE: the file is damaged or belongs to other data. */
-int sums_open(const struct sums_files *files, const struct sums_options *options, struct sums **ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int sums_open(const struct sums_files *files, const struct sums_options *options, struct sums **ret);
 /* Saves nothing. Returns NULL. */
 struct sums *sums_free(struct sums *s);
 
@@ -73,8 +73,8 @@ uint64_t sums_next_nonzero(struct sums *s, uint64_t first, uint64_t end);
 uint64_t sums_next_suspect(struct sums *s, uint64_t first, uint64_t end);
 
 /* Before an intent is cleared, its extent must be saved and then synced. After a failed sync, all later ones fail. */
-int sums_save_extent(struct sums *s, uint32_t extent, bool keeps_doubts) KEDGE_MUST_CHECK;
-int sums_sync(struct sums *s) KEDGE_MUST_CHECK;
+[[nodiscard]] int sums_save_extent(struct sums *s, uint32_t extent, bool keeps_doubts);
+[[nodiscard]] int sums_sync(struct sums *s);
 
 /* All I/O has ended: the next opening in this incarnation may trust everything. */
 int sums_leave(struct sums *s, uint64_t incarnation);

@@ -14,7 +14,7 @@ bool sums_match(const uint32_t *values, const void *data, uint64_t length);
 
 /* [worker] sums_open() in the directory @folder. @data stays the caller's, and must outlive the result. With is_new,
  * any existing file is replaced. */
-int sums_file_open(int folder, int data, struct sums_options options, struct sums **ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int sums_file_open(int folder, int data, struct sums_options options, struct sums **ret);
 
 struct volume_replica;
 

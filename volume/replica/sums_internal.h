@@ -26,7 +26,7 @@ struct sums_page {
 	};
 };
 
-_Static_assert(sizeof(struct sums_page) == VOLUME_PAGE_BYTES, "a page has no padding");
+static_assert(sizeof(struct sums_page) == VOLUME_PAGE_BYTES, "a page has no padding");
 
 /* Page @index + 1 of the file. */
 struct sums_slot {

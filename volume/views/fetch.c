@@ -21,7 +21,7 @@
 #define WANTED_EACH 128
 #define LOAD_BYTES  (1U << 20)
 
-_Static_assert(FETCH_BLOCK_BYTES == VOLUME_BLOCK_BYTES, "a fill must not share a block with a client's write");
+static_assert(FETCH_BLOCK_BYTES == VOLUME_BLOCK_BYTES, "a fill must not share a block with a client's write");
 
 struct held_request {
 	struct held_request *next;
@@ -115,7 +115,7 @@ static bool is_current(const struct fetch *f)
 
 /* ---- requests of its own ---- */
 
-static void reply_run(struct job *j KEDGE_UNUSED)
+static void reply_run(struct job *)
 {
 	/* An effect must not call the core, so the reply is handled after this job. */
 }

@@ -8,7 +8,7 @@
 
 #define LISTEN_AGAIN (5 * USEC_PER_SEC)
 
-static int open_cb(void *ctx, const char *name, bool is_asked KEDGE_UNUSED, struct nbd_export *ret)
+static int open_cb(void *ctx, const char *name, bool, struct nbd_export *ret)
 {
 	const struct engine *g = ctx;
 	uint8_t id[VOLUME_ID_BYTES];
@@ -27,7 +27,7 @@ static int open_cb(void *ctx, const char *name, bool is_asked KEDGE_UNUSED, stru
 	return -ENOENT;
 }
 
-static bool list_cb(void *ctx KEDGE_UNUSED, size_t i KEDGE_UNUSED, char ret[NAME_BYTES_MAX])
+static bool list_cb(void *, size_t, char ret[NAME_BYTES_MAX])
 {
 	ret[0] = '\0';
 	return false;
@@ -48,7 +48,7 @@ static int answer(struct fetch *f, const struct volume_request *q, bool is_data,
 	return 0;
 }
 
-static void submit_cb(void *ctx KEDGE_UNUSED, struct nbd_request *r)
+static void submit_cb(void *, struct nbd_request *r)
 {
 	const struct volume_request *q = &r->req;
 	const struct vol *v = r->volume;
@@ -71,12 +71,12 @@ static void submit_cb(void *ctx KEDGE_UNUSED, struct nbd_request *r)
 		nbd_request_done(r, answer(f, q, is_data, is_map));
 }
 
-static void gone_cb(void *ctx KEDGE_UNUSED, void *volume KEDGE_UNUSED, uint64_t client KEDGE_UNUSED)
+static void gone_cb(void *, void *, uint64_t)
 {
 	/* Its fills are valid, and continue. */
 }
 
-static void extents_cb(void *ctx KEDGE_UNUSED, struct nbd_request *r)
+static void extents_cb(void *, struct nbd_request *r)
 {
 	nbd_extents_done(r, 0, &(struct nbd_extent){.length = r->req.length}, 1);
 }

@@ -10,7 +10,7 @@
 
 #define SHADOW_EXTENT_SECTORS (VOLUME_EXTENT_BYTES / VOLUME_SECTOR_BYTES)
 #define SHADOW_RECORD_BYTES   (SHADOW_EXTENT_SECTORS * sizeof(uint32_t)) /* the checksums of an extent */
-#define SHADOW_MODE           0666 /* the engine and kedge-backup share no user; the directories above keep others out */
+#define SHADOW_MODE 0666 /* the engine and kedge-backup share no user; the directories above keep others out */
 
 struct shadow {
 	int fd;
@@ -31,19 +31,19 @@ bool shadow_may_be_supported(int fd);
 bool shadow_is_supported(int directory);
 
 /* Read-only; the caller closes @ret->fd. -EBADMSG: it has the wrong size. */
-int shadow_open(int directory, const char *name, struct shadow *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_open(int directory, const char *name, struct shadow *ret);
 /* Set the bit of each extent that may be other than zeroes. */
-int shadow_map(const struct shadow *s, uint8_t *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_map(const struct shadow *s, uint8_t *ret);
 
 /* These take whole sectors within one extent. */
-int shadow_get_sums(const struct shadow *s, uint64_t offset, uint64_t length, uint32_t *ret) KEDGE_MUST_CHECK;
-int shadow_put_sums(const struct shadow *s, uint64_t offset, uint64_t length, const uint32_t *sums) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_get_sums(const struct shadow *s, uint64_t offset, uint64_t length, uint32_t *ret);
+[[nodiscard]] int shadow_put_sums(const struct shadow *s, uint64_t offset, uint64_t length, const uint32_t *sums);
 /* -EBADMSG: a checksum does not match. */
-int shadow_read(const struct shadow *s, uint64_t offset, uint64_t length, void *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_read(const struct shadow *s, uint64_t offset, uint64_t length, void *ret);
 
 /* Reflink a range to the same offset in another file, with its holes. */
-int shadow_share(int from, int to, uint64_t offset, uint64_t length) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_share(int from, int to, uint64_t offset, uint64_t length);
 /* Only check that @s can be reflinked into @to. */
-int shadow_may_share(const struct shadow *s, int to) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_may_share(const struct shadow *s, int to);
 
 #endif

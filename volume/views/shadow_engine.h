@@ -23,7 +23,7 @@ bool shadow_spec_is_image(const char *spec);
 /* [worker] Open this node's directory. Returns the descriptor or a negative errno. */
 int shadow_spec_directory(const struct engine *g, const char *spec, bool creates, char ret_file[VOLUME_SPEC_BYTES]);
 /* [worker] */
-int shadow_spec_open(const struct engine *g, const char *spec, struct shadow *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_spec_open(const struct engine *g, const char *spec, struct shadow *ret);
 
 /* shadow_order.c: at the primary. Each order takes @fd, and writes one line to it when it has ended. */
 /* At a mark, before volume_core_mark(). */

@@ -23,7 +23,7 @@ struct name {
 	uint32_t random; /* with IS_ENCRYPTED */
 };
 
-_Static_assert(2 * sizeof(struct name) < DIGEST_BYTES_MAX, "a name is as long as a digest");
+static_assert(2 * sizeof(struct name) < DIGEST_BYTES_MAX, "a name is as long as a digest");
 
 /* B7: it changes with each FORCE and COLD. */
 static uint32_t history_of(const struct vol *v)

@@ -19,7 +19,7 @@
 #define SETTLE_WAIT (60 * USEC_PER_SEC)
 #define SILENCE_MAX (10 * USEC_PER_SEC)
 
-_Static_assert(DIGEST_BYTES_MAX + ENGINE_PLACES_BYTES <= VOLUME_SPEC_BYTES, "a spec holds a name and its places");
+static_assert(DIGEST_BYTES_MAX + ENGINE_PLACES_BYTES <= VOLUME_SPEC_BYTES, "a spec holds a name and its places");
 
 struct shadow_order {
 	enum { SETTLING, ASKING, RESTORING } state;

@@ -105,7 +105,7 @@ static void advance(struct shadow_restore *r)
 	vol_job_begin(r->v, &r->job);
 }
 
-static void reply_run(struct job *j KEDGE_UNUSED)
+static void reply_run(struct job *)
 {
 	/* An effect must not call the core, so the next request follows this job. */
 }

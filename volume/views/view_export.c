@@ -301,7 +301,7 @@ static void extents_cb(void *ctx, struct nbd_request *r)
 
 /* ---- the server ---- */
 
-static int open_cb(void *ctx, const char *name KEDGE_UNUSED, bool is_asked KEDGE_UNUSED, struct nbd_export *ret)
+static int open_cb(void *ctx, const char *, bool, struct nbd_export *ret)
 {
 	struct view *w = ctx;
 
@@ -309,13 +309,13 @@ static int open_cb(void *ctx, const char *name KEDGE_UNUSED, bool is_asked KEDGE
 	return 0;
 }
 
-static bool list_cb(void *ctx KEDGE_UNUSED, size_t i, char ret[NAME_BYTES_MAX])
+static bool list_cb(void *, size_t i, char ret[NAME_BYTES_MAX])
 {
 	ret[0] = '\0';
 	return i == 0;
 }
 
-static void gone_cb(void *ctx KEDGE_UNUSED, void *volume KEDGE_UNUSED, uint64_t client KEDGE_UNUSED)
+static void gone_cb(void *, void *, uint64_t)
 {
 	/* views_turn() notices it, also if it happens during the handshake. */
 }

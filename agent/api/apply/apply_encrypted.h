@@ -19,10 +19,10 @@ bool encrypted_by_default(struct api *api, const char *name);
 void encrypted_imply(struct api *api, const char *vm, struct wanted *disks, size_t n, bool has_firmware);
 
 /* Call directly after adding the COMMAND_VOLUME_CREATE of volume @id to @c. */
-int encrypted_create(struct api *api, const struct wanted *w, const char *id, const char *where, struct change *c,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int encrypted_create(struct api *api, const struct wanted *w, const char *id, const char *where,
+				   struct change *c, struct err *e);
 
-int encrypted_check_unchanged(const struct wanted *w, const struct store_volume *old, const char *where,
-			      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int encrypted_check_unchanged(const struct wanted *w, const struct store_volume *old, const char *where,
+					    struct err *e);
 
 #endif

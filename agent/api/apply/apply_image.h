@@ -6,8 +6,8 @@
 #include "agent/api/apply/apply_place.h"
 
 /* For the new volume @w with the ID @id. */
-int apply_check_image(struct api *api, const struct apply_places *places, const struct wanted *w, const char *where,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int apply_check_image(struct api *api, const struct apply_places *places, const struct wanted *w,
+				    const char *where, struct err *e);
 void apply_add_image(struct api *api, const struct wanted *w, const char *id, struct change *c);
 
 /* Does @w, the first disk of a document, replace its volume @old? */
@@ -15,9 +15,9 @@ bool apply_replaces_disk(struct api *api, const struct apply_places *places, con
 			 const struct store_volume *old);
 /* Detach @old under another name, and let @w inherit its settings. If an earlier disk has the image of @w, it gets
  * the name, and is returned in @ret_earlier; otherwise that is zero. */
-int apply_set_disk_aside(struct api *api, struct apply_places *places, const struct store_volume *old,
-			 const char *where, struct wanted *w, struct store_volume *ret_earlier, struct change *c,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int apply_set_disk_aside(struct api *api, struct apply_places *places, const struct store_volume *old,
+				       const char *where, struct wanted *w, struct store_volume *ret_earlier,
+				       struct change *c, struct err *e);
 /* Give the successor the labels and other notes of the volume that has its name in the store. */
 void apply_inherit_spec(struct api *api, const struct wanted *w, struct change *c);
 

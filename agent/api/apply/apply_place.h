@@ -29,24 +29,24 @@ int wanted_read(struct api *api, const struct msgpack_object *doc, const char *w
 		struct err *e);
 
 /* Choose nodes for a new volume, preferring those in @beside, and account for them in @places. */
-int place_replicas(struct api *api, const struct wanted *w, const char *where, const uint32_t *beside,
-		   struct apply_places *places, uint32_t ret[REPLICAS_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_replicas(struct api *api, const struct wanted *w, const char *where, const uint32_t *beside,
+				 struct apply_places *places, uint32_t ret[REPLICAS_MAX], struct err *e);
 /* Check that each node named in @w has a replica of @old or can accept one. */
-int place_check_named(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
-		      struct apply_places *places, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_check_named(struct api *api, const struct wanted *w, const char *where,
+				    const struct store_volume *old, struct apply_places *places, struct err *e);
 /* Check that each node with a replica of @old has room for @more bytes in the pool of @w. */
-int place_check_room(struct api *api, const struct wanted *w, const struct store_volume *old, uint64_t more,
-		     const char *where, struct apply_places *places, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_check_room(struct api *api, const struct wanted *w, const struct store_volume *old,
+				   uint64_t more, const char *where, struct apply_places *places, struct err *e);
 /* Check that each replica of @old that stays can move to the pool of @w. */
-int place_check_move(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
-		     struct apply_places *places, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_check_move(struct api *api, const struct wanted *w, const char *where,
+				   const struct store_volume *old, struct apply_places *places, struct err *e);
 /* Do enough nodes have room for the new volume @w, and the other pools of its VM? */
 bool place_is_possible(struct api *api, const struct apply_places *places, const struct wanted *w);
 /* The nodes that cannot store replicas in @pool. */
 node_set_t place_lacking(struct api *api, const char *pool);
 /* Check that some node has all pools of @vm, which gets a new disk. */
-int place_check_pools(struct api *api, const char *vm, const char *where, struct apply_places *places,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int place_check_pools(struct api *api, const char *vm, const char *where, struct apply_places *places,
+				    struct err *e);
 /* Append @node to a list of nodes, unless that has it or is full. */
 void place_add_beside(uint32_t ret[REPLICAS_MAX], node_id_t node);
 uint32_t place_count_named(const uint32_t nodes[REPLICAS_MAX]);

@@ -9,13 +9,13 @@
 void apply_detect_firmware(struct api *api, const struct msgpack_object *doc, const char *vm, struct buf *ret);
 
 /* Validate @spec, which results from @doc. */
-int apply_check_platform(struct api *api, const struct msgpack_object *doc, const struct vm_spec *spec,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int apply_check_platform(struct api *api, const struct msgpack_object *doc, const struct vm_spec *spec,
+				       struct err *e);
 
 /* Make the firmware volume the last of the @n @disks of a UEFI VM. Returns 1 if the VM has one, 0 if not, or a
  * PROTO_E_*. */
-int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
-			struct wanted disks[VM_DISKS_MAX], size_t *n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const char *where,
+				      const char *vm, struct wanted disks[VM_DISKS_MAX], size_t *n, struct err *e);
 
 /* Whether @doc attaches the existing firmware volume @ret to @vm without listing it. */
 bool apply_firmware_is_reused(struct api *api, const struct msgpack_object *doc, const char *vm,

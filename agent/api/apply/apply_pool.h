@@ -6,8 +6,8 @@
 #include "agent/api/apply/apply_place.h"
 
 /* Set the pool of @w from its document, its existing volume, or the backup that it is restored from. */
-int pool_read(struct api *api, const struct apply_places *places, const char *where, struct wanted *w,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pool_read(struct api *api, const struct apply_places *places, const char *where, struct wanted *w,
+			    struct err *e);
 
 /* A backup must be restorable where the pool of its original is missing or full, so @w then gets the default pool. Call
  * it again when @places has changed. */
@@ -17,7 +17,8 @@ void pool_settle(struct api *api, const struct apply_places *places, struct want
 void pool_create(const struct wanted *w, struct change *c);
 
 /* Begin a move, if @w has another pool than @old. */
-int pool_change(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
-		struct apply_places *places, struct change *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pool_change(struct api *api, const struct wanted *w, const char *where,
+			      const struct store_volume *old, struct apply_places *places, struct change *c,
+			      struct err *e);
 
 #endif

@@ -20,7 +20,7 @@ void nic_index_load_assigned(struct nic_index *index, struct api *api)
 void nic_index_load_macs(struct nic_index *index, struct api *api)
 {
 	struct hypervisor_cards *nics;
-	char(*vms)[NAME_BYTES_MAX];
+	char (*vms)[NAME_BYTES_MAX];
 	size_t n;
 
 	if (index->macs)

@@ -39,7 +39,7 @@ static void add(struct buf *effects, const char *vm, const char *network)
 void replaced_nics_of_network(const struct plan *plan)
 {
 	struct api *api = plan->api;
-	char(*names)[NAME_BYTES_MAX];
+	char (*names)[NAME_BYTES_MAX];
 	struct store_node node;
 	struct store_vm vm;
 

@@ -60,7 +60,7 @@ bool certs_admit(struct api *api, struct net_conn *conn)
 	(void)snprintf(text, sizeof text, "the certificate of %s is revoked: get a new one (kedge cert issue)",
 		       id->name);
 	ctl_pack_error(&response, 1, PROTO_E_DENIED, text);
-	(void)!net_conn_send(conn, response.data, response.len); /* the close follows in any case */
+	(void)net_conn_send(conn, response.data, response.len); /* the close follows in any case */
 	net_conn_close(conn);
 	buf_free(&response);
 	return false;

@@ -85,7 +85,7 @@ static bool is_local_admin(const struct store_pki *record, const char *id)
 	return false;
 }
 
-int method_cert_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out, struct err *e)
+int method_cert_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
 {
 	static const char *const phases[PKI_PHASES] = {"complete", "replacing", "waiting"};
 	struct store_node nodes[NODES_MAX];

@@ -147,8 +147,7 @@ void site_pack_power(struct api *api, struct pack *p)
 	pack_end(p);
 }
 
-int method_site_show(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		     struct err *e KEDGE_UNUSED)
+int method_site_show(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	pack_map(out);
 	site_pack_power(api, out);
@@ -245,8 +244,7 @@ static void pack_cancelled(bool cancelled, struct change *c)
 	pack_end(&out);
 }
 
-int method_site_resume(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct change *c,
-		       struct err *e KEDGE_UNUSED)
+int method_site_resume(struct api *api, const struct msgpack_object *, struct change *c, struct err *)
 {
 	struct power_change next = {0};
 
@@ -260,8 +258,7 @@ int method_site_resume(struct api *api, const struct msgpack_object *params KEDG
 	return 0;
 }
 
-int method_cancel_reboot(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct change *c,
-			 struct err *e KEDGE_UNUSED)
+int method_cancel_reboot(struct api *api, const struct msgpack_object *, struct change *c, struct err *)
 {
 	struct power_change next = {0};
 	bool applies;

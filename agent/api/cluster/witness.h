@@ -21,13 +21,13 @@ int method_timing_set(struct api *api, const struct msgpack_object *params, stru
 /* clang-format on */
 
 /* Read the parameter `role` of a join token into @ret, which holds the default. */
-int witness_token_role(struct api *api, const struct msgpack_object *params, char ret[16], struct change *c,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int witness_token_role(struct api *api, const struct msgpack_object *params, char ret[16],
+				     struct change *c, struct err *e);
 
 /* Is @node the cluster's witness? */
 bool witness_is(struct api *api, node_id_t node);
 
 /* Check the address of a member, which may be a DNS name if @is_witness. */
-int witness_check_member_address(struct api *api, const char *address, bool is_witness, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int witness_check_member_address(struct api *api, const char *address, bool is_witness, struct err *e);
 
 #endif

@@ -38,8 +38,7 @@ static void pack_project(struct api *api, const struct store_project *project, s
 	free(spec);
 }
 
-int method_project_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			struct err *e KEDGE_UNUSED)
+int method_project_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	struct store_project *all;
 	size_t n = store_projects(api->store, &all);

@@ -20,7 +20,7 @@ static int validate(struct plan *plan, struct mistake *m)
 }
 
 /* A container reads its secrets when it starts. */
-static void name_restarts(const struct plan *plan, struct change *c KEDGE_UNUSED)
+static void name_restarts(const struct plan *plan, struct change *)
 {
 	struct resource_key *users = xcalloc(VMS_MAX, sizeof *users);
 	size_t n = store_resource_users(plan->api->store, secret_kind.name, plan->name, users, VMS_MAX);

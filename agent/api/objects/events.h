@@ -9,6 +9,6 @@
 int method_events(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* [any] The optional parameter @key: a UTC time, or its beginning from the day on. */
-int events_read_time(const struct msgpack_object *params, const char *key, usec_t *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int events_read_time(const struct msgpack_object *params, const char *key, usec_t *ret, struct err *e);
 
 #endif

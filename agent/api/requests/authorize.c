@@ -35,10 +35,10 @@ const char *verb_name(enum verb verb)
 
 const char *role_name(enum net_role role)
 {
-	static const char *const names[] = {
-		[NET_ROLE_NONE] = "none",         [NET_ROLE_NODE] = "node",      [NET_ROLE_ADMIN] = "admin",
-		[NET_ROLE_OPERATOR] = "operator", [NET_ROLE_VIEWER] = "viewer",  [NET_ROLE_WITNESS] = "witness",
-		[NET_ROLE_MEMBER] = "member",     [NET_ROLE_AUDITOR] = "auditor"};
+	static const char *const names[] = {[NET_ROLE_NONE] = "none",     [NET_ROLE_NODE] = "node",
+					    [NET_ROLE_ADMIN] = "admin",   [NET_ROLE_OPERATOR] = "operator",
+					    [NET_ROLE_VIEWER] = "viewer", [NET_ROLE_WITNESS] = "witness",
+					    [NET_ROLE_MEMBER] = "member", [NET_ROLE_AUDITOR] = "auditor"};
 
 	return (size_t)role < ARRAY_LEN(names) ? names[role] : "unknown";
 }

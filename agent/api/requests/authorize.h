@@ -91,8 +91,8 @@ bool authorize_in(const struct principal *who, enum verb verb, const char *kind,
 bool authorize(const struct principal *who, enum verb verb, const char *kind, const char *object);
 
 /* [any] authorize() as 0 or PROTO_E_DENIED, with the reason in @e. */
-int authorize_or_deny(const struct principal *who, enum verb verb, const char *kind, const char *object,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int authorize_or_deny(const struct principal *who, enum verb verb, const char *kind, const char *object,
+				    struct err *e);
 
 /* [any] False if a role grant or an identity provider gives @who its roles. It may then create no lasting access. */
 bool authorize_is_permanent(const struct principal *who);

@@ -68,7 +68,7 @@ bool ctl_leave_to_core(struct request *r)
 	return true;
 }
 
-static void end_upload_cb(void *api, const void *uploader, struct message_bin body KEDGE_UNUSED)
+static void end_upload_cb(void *api, const void *uploader, struct message_bin)
 {
 	images_conn_closed(((struct api *)api)->images, *(const void *const *)uploader);
 }

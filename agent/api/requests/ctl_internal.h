@@ -119,6 +119,6 @@ void ctl_forget_change(struct request *r);
 
 /* ctl_files.c: are all files that the documents of @params name sent by whoever asks, or named before? Else
  * PROTO_E_DENIED with the first one that is not. For roles below admin. */
-int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e);
 
 #endif

@@ -35,7 +35,7 @@ void dry_run_last_snapshots(struct api *api, const struct store_node *node, stru
 void dry_run_last_replicas(struct api *api, const struct store_node *node, struct buf *effects);
 
 /* ctl_work.c: the refusal that the store would give to @c, if any. */
-int ctl_try(const struct request *r, const struct change *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int ctl_try(const struct request *r, const struct change *c, struct err *e);
 
 /* Pack the result of a dry run. It repeats the warnings in @planned, the result of the real run, which may be NULL. */
 void dry_run_pack(const struct buf *effects, const struct buf *planned, struct pack *out);

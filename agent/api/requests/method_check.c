@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const type_names[] = {
-	[PARAM_STRING] = "string", [PARAM_INTEGER] = "integer", [PARAM_BOOLEAN] = "boolean",
-	[PARAM_BINARY] = "binary", [PARAM_ARRAY] = "array",     [PARAM_OBJECT] = "object"};
+static const char *const type_names[] = {[PARAM_STRING] = "string",   [PARAM_INTEGER] = "integer",
+					 [PARAM_BOOLEAN] = "boolean", [PARAM_BINARY] = "binary",
+					 [PARAM_ARRAY] = "array",     [PARAM_OBJECT] = "object"};
 
 static const struct param *common_params(const struct method *m)
 {

@@ -119,21 +119,21 @@ const struct method *method_find(const char *name);
 const struct method *method_at(size_t i);
 
 /* method_check.c: authorize a call and check its parameters; the method api.describe. */
-int method_check(struct api *api, const struct method *m, const struct principal *who,
-		 const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int method_check(struct api *api, const struct method *m, const struct principal *who,
+			       const struct msgpack_object *params, struct err *e);
 bool method_has_param(const struct method *m, const char *name);
 /* The part of method_check() that needs no parameters. @name is only for the message, and may be NULL. */
-int method_authorize(const struct method *m, const struct principal *who, const char *name,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int method_authorize(const struct method *m, const struct principal *who, const char *name,
+				   struct err *e);
 /* The part that depends on the state, for the node that serves the call. */
-int method_check_object(struct api *api, const struct method *m, const struct principal *who,
-			const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int method_check_object(struct api *api, const struct method *m, const struct principal *who,
+				      const struct msgpack_object *params, struct err *e);
 int method_describe(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* methods_node.c: what an administrator says of a node. */
 int method_node_drain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* @ret_seconds: 0 if none is given. */
-int method_drain_deadline(const struct msgpack_object *params, uint64_t *ret_seconds, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int method_drain_deadline(const struct msgpack_object *params, uint64_t *ret_seconds, struct err *e);
 int method_node_undrain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_node_fence_ack(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_node_remove(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

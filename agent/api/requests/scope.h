@@ -17,22 +17,22 @@ bool scope_shows_alert(struct api *api, const struct principal *who, const struc
 		       const char *project);
 
 /* May @who apply @verb to this object? PROTO_E_DENIED, or PROTO_E_NOT_FOUND for one that it does not see. */
-int scope_check(struct api *api, const struct principal *who, enum verb verb, const char *kind, const char *name,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int scope_check(struct api *api, const struct principal *who, enum verb verb, const char *kind,
+			      const char *name, struct err *e);
 
 /* The error for a request that no role of @who allows. It names the smallest role that does, which may be a project's.
  */
 int scope_deny(const struct principal *who, enum verb verb, const char *kind, const char *name, struct err *e);
 
 /* authorize_in() as 0 or PROTO_E_DENIED. */
-int scope_check_in(const struct principal *who, enum verb verb, const char *kind, const char *project,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int scope_check_in(const struct principal *who, enum verb verb, const char *kind, const char *project,
+				 struct err *e);
 
 /* The project of an object that @who creates without naming one; NULL if several are possible. */
 const char *scope_own_project(const struct principal *who);
 /* The project of a new object of @kind, which @who must be allowed to create there. @named may be empty. */
-int scope_choose_project(const struct principal *who, const char *kind, const char *named, char ret[NAME_BYTES_MAX],
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int scope_choose_project(const struct principal *who, const char *kind, const char *named,
+				       char ret[NAME_BYTES_MAX], struct err *e);
 
 /* What the following bodies of @c create belongs to @project. Does nothing for "", or below FEATURE_PROJECTS. */
 void scope_enter(struct api *api, const char *project, struct change *c);

@@ -48,7 +48,7 @@ struct standby_checks {
 
 /* ---- records ---- */
 
-static void record_cb(void *core_api, const void *head, struct message_bin body KEDGE_UNUSED)
+static void record_cb(void *core_api, const void *head, struct message_bin)
 {
 	node_record_rehearsal(((struct api *)core_api)->node, head);
 }

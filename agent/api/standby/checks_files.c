@@ -47,7 +47,7 @@ static size_t load_files(struct api *api, struct store_file **ret)
 	return kept;
 }
 
-static void list(struct api *api, const char *kind KEDGE_UNUSED, struct standby_objects *all)
+static void list(struct api *api, const char *, struct standby_objects *all)
 {
 	struct store_file *files;
 
@@ -99,7 +99,7 @@ static void conclude_cb(void *core_api, void *arg)
 		s->is_coming = images_replace(images, s->digest, s->obstacle);
 }
 
-static void scrubbed_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void scrubbed_cb(uv_work_t *work, int)
 {
 	struct scrub *s = work->data;
 	struct standby_trial *t = s->trial;

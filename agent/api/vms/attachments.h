@@ -13,12 +13,12 @@ int method_volume_attach(struct api *api, const struct msgpack_object *params, s
 int method_volume_detach(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* Check @volume against the policies of @vm, as if it were one of its disks. */
-int attachment_admit(struct api *api, const struct change *c, const char *vm, const struct volume_spec *volume,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int attachment_admit(struct api *api, const struct change *c, const char *vm,
+				   const struct volume_spec *volume, struct err *e);
 
 /* Check that none of the @disks in the document of @vm gets the serial number of one of its attachments. */
-int attachments_check_serials(struct api *api, const struct msgpack_object *disks, const char *vm, const char *where,
-			      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int attachments_check_serials(struct api *api, const struct msgpack_object *disks, const char *vm,
+					    const char *where, struct err *e);
 
 /* Into an open map: `attachment` for a volume, and `attachments` for a VM. Nothing if there is none. */
 void attachment_pack(struct api *api, const struct store_volume *v, struct pack *p);

@@ -14,8 +14,8 @@
 #define IMAGE_BOOT_MAX    (120 * USEC_PER_SEC) /* until kedge-init responds */
 #define IMAGE_FAILURES    3
 
-_Static_assert(NODE_CHECK_PASSED == HEALTH_PASSED, "the start order reads this result");
-_Static_assert(CHECK_PATH_BYTES_MAX == HEALTH_PATH_BYTES_MAX, "a path is never truncated");
+static_assert(NODE_CHECK_PASSED == HEALTH_PASSED, "the start order reads this result");
+static_assert(CHECK_PATH_BYTES_MAX == HEALTH_PATH_BYTES_MAX, "a path is never truncated");
 
 static enum health_type type_of(const struct vm_check *check)
 {

@@ -32,7 +32,7 @@ static void pack_node(struct api *api, const char *network, const struct store_n
 
 static void pack_network(struct api *api, const char *network, const struct store_node *nodes, size_t n, struct pack *p)
 {
-	char(*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
+	char (*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
 	size_t n_vms = store_network_vms(api->store, network, vms, VMS_MAX);
 
 	pack_map(p);

@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-_Static_assert(TRUNK_RANGES_MAX == LAN_TRUNK_RANGES_MAX, "each range is passed on");
-_Static_assert(NIC_EXTRA_ADDRESSES_MAX == LAN_EXTRA_MAX, "each address is passed on");
+static_assert(TRUNK_RANGES_MAX == LAN_TRUNK_RANGES_MAX, "each range is passed on");
+static_assert(NIC_EXTRA_ADDRESSES_MAX == LAN_EXTRA_MAX, "each address is passed on");
 
 void nic_options_of(const struct vm_card *nic, struct lan_options *ret)
 {

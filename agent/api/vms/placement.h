@@ -33,10 +33,11 @@ void placement_pack_profile(struct api *api, const struct store_node *node, stru
 
 /* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result.
  * @documents: of the request, or NULL. If they change node profiles, the rules of @proposals are resolved again. */
-int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, const struct msgpack_object *documents,
-		    struct pack *result, struct buf *effects, struct err *e) KEDGE_MUST_CHECK;
-int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n,
+				  const struct msgpack_object *documents, struct pack *result, struct buf *effects,
+				  struct err *e);
+[[nodiscard]] int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
+					struct err *e);
 /* Then starts are serialized, so that two are not admitted to the same capacity. */
 bool placement_is_enforced(struct api *api);
 /* Is a change refused now because it leaves too little capacity for the failure of a node? */

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(BOOT_DEVICES_MAX == HYPERVISOR_BOOT_DEVICES, "each device can be listed");
+static_assert(BOOT_DEVICES_MAX == HYPERVISOR_BOOT_DEVICES, "each device can be listed");
 
 static enum hypervisor_boot boot_device(const char *name)
 {

@@ -13,8 +13,7 @@ struct hypervisor_qos qos_of(const struct vm_spec *spec);
 uint32_t qos_nic_queues(const struct vm_spec *spec, uint32_t vcpus);
 
 /* Check @v against the resulting @spec of its document. A VM that resizes itself keeps its size, within its bounds. */
-int qos_plan_size(struct api *api, const struct vm_spec *spec, struct command_vm_put *v,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int qos_plan_size(struct api *api, const struct vm_spec *spec, struct command_vm_put *v, struct err *e);
 
 int method_vm_resize(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 

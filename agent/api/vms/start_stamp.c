@@ -16,7 +16,7 @@
 #define SETTINGS_MAX (11 + VM_CARDS_MAX)
 #define MARK_BYTES   sizeof "-01234567"
 
-_Static_assert(sizeof PREFIX + 20 + SETTINGS_MAX * MARK_BYTES <= HYPERVISOR_STAMP_BYTES, "all settings fit");
+static_assert(sizeof PREFIX + 20 + SETTINGS_MAX * MARK_BYTES <= HYPERVISOR_STAMP_BYTES, "all settings fit");
 
 struct setting {
 	const char *field;

@@ -97,7 +97,7 @@ size_t assessment_visit(const struct site_facts *site, const struct kind_ops *op
 			void (*visit)(const struct site_facts *site, const void *spec, struct finding *f),
 			struct finding *f)
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(ops->limit, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(ops->limit, sizeof *names);
 	size_t n = store_resource_names(site->api->store, ops->kind->name, "", names, ops->limit);
 	void *spec = xcalloc(1, ops->kind->size);
 

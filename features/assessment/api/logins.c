@@ -94,7 +94,7 @@ static void check_history(const struct site_facts *site, struct finding *f)
 }
 
 /* The conditions of its rules are not enough, because a role grant needs no rule. */
-static void check_provider_mfa(const struct site_facts *site KEDGE_UNUSED, const void *spec, struct finding *f)
+static void check_provider_mfa(const struct site_facts *, const void *spec, struct finding *f)
 {
 	const struct identity_provider_spec *p = spec;
 
@@ -103,7 +103,7 @@ static void check_provider_mfa(const struct site_facts *site KEDGE_UNUSED, const
 			     "identity provider %s does not require a second factor of all its users", p->name);
 }
 
-static void find_directory(const struct site_facts *site KEDGE_UNUSED, const void *spec, struct finding *f)
+static void find_directory(const struct site_facts *, const void *spec, struct finding *f)
 {
 	const struct identity_provider_spec *p = spec;
 
@@ -146,7 +146,7 @@ static void count_system_credentials(const struct site_facts *site, struct findi
 			   count_by(site, "certificate"), count_by(site, "user-token"));
 }
 
-static void find_renewal(const struct site_facts *site KEDGE_UNUSED, const void *spec, struct finding *f)
+static void find_renewal(const struct site_facts *, const void *spec, struct finding *f)
 {
 	const struct user_token_spec *token = spec;
 

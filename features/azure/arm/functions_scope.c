@@ -2,6 +2,7 @@
  * The template functions that depend on the deployment. */
 #include "features/azure/arm/scope.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 static json_t *string_of(struct arm *a, const char *text)
@@ -108,7 +109,7 @@ static json_t *copy_index(const struct arm_call *c)
 
 	while (loop && !(is_named ? arm_is(c->v[0], loop->name) : loop->is_default))
 		loop = loop->outer;
-	if (!loop || loop->index < 0 || __builtin_add_overflow(loop->index, json_integer_value(c->v[is_named]), &index))
+	if (!loop || loop->index < 0 || ckd_add(&index, loop->index, json_integer_value(c->v[is_named])))
 		return NULL;
 	return arm_keep(c->a, json_integer(index));
 }

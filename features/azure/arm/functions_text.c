@@ -5,6 +5,7 @@
 #include "base/codec.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -187,7 +188,7 @@ static json_t *substring(const struct arm_call *c)
 {
 	json_int_t from = json_integer_value(c->v[1]), to = size_of(c->v[0]);
 
-	return c->v[2] && __builtin_add_overflow(from, json_integer_value(c->v[2]), &to) ? NULL : slice(c, from, to);
+	return c->v[2] && ckd_add(&to, from, json_integer_value(c->v[2])) ? NULL : slice(c, from, to);
 }
 
 static json_t *take_or_skip(const struct arm_call *c)

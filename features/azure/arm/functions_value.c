@@ -2,6 +2,7 @@
  * The template functions for logic, numbers, arrays and objects. */
 #include "features/azure/arm/scope.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 #define RANGE_MAX 10000 /* as in Azure */
@@ -66,11 +67,11 @@ static json_t *calculate(const struct arm_call *c)
 	bool fails = right == 0 || (left == INT64_MIN && right == -1);
 
 	if (c->variant == '+')
-		fails = __builtin_add_overflow(left, right, &result);
+		fails = ckd_add(&result, left, right);
 	else if (c->variant == '-')
-		fails = __builtin_sub_overflow(left, right, &result);
+		fails = ckd_sub(&result, left, right);
 	else if (c->variant == '*')
-		fails = __builtin_mul_overflow(left, right, &result);
+		fails = ckd_mul(&result, left, right);
 	else if (!fails)
 		result = c->variant == '/' ? left / right : left % right;
 	return fails ? NULL : arm_keep(c->a, json_integer(result));

@@ -48,12 +48,12 @@ struct guestfs {
 };
 
 /* Loads libguestfs, and creates the handle g->h. -ENOTSUP: the library is not installed. */
-int appliance_load(struct guestfs *g, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int appliance_load(struct guestfs *g, struct err *e);
 
 /* Boots the appliance with this number of @disks, which are served over NBD on @socket. The appliance's writes, such as
  * the replay of a journal, go to temporary files in @directory. */
-int appliance_start(const struct guestfs *g, const char *directory, const char *socket, unsigned disks,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int appliance_start(const struct guestfs *g, const char *directory, const char *socket, unsigned disks,
+				  struct err *e);
 
 /* ---- names.c: a file name may have any bytes, so bytes that are not printable UTF-8 are written as \xHH ---- */
 
@@ -72,6 +72,6 @@ struct tree {
 };
 
 /* Answers @request: packs one page of a directory listing, or one chunk of a file, into the open map @p. */
-int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e);
 
 #endif

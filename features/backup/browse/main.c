@@ -24,15 +24,14 @@
 static char directory[] = "/dev/shm/" FILES_PROGRAM "-XXXXXX";
 
 /* Makes kvm the only supplementary group, if it exists, so that the VM of libguestfs can use /dev/kvm. */
-static int join_kvm(const struct passwd *user KEDGE_UNUSED)
+static int join_kvm(const struct passwd *)
 {
 	const struct group *kvm = getgrnam("kvm");
 
 	return kvm ? setgroups(1, &kvm->gr_gid) : setgroups(0, NULL);
 }
 
-static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-		     struct FTW *at KEDGE_UNUSED)
+static int remove_cb(const char *path, const struct stat *, int, struct FTW *)
 {
 	(void)remove(path);
 	return 0;
@@ -40,7 +39,7 @@ static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int t
 
 /* Waits until kedged closes the socket, removes the temporary files, and kills the process group, which includes the VM
  * of libguestfs. It is a separate thread, because the main thread may be blocked on that VM. */
-static void *end_with_parent(void *unused KEDGE_UNUSED)
+static void *end_with_parent(void *)
 {
 	while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLRDHUP}, 1, -1) <= 0)
 		continue;

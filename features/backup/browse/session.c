@@ -103,7 +103,7 @@ static int serve(struct task *t, const struct helper *h)
 
 /* [loop] Answers the last request, and waits for the next one. The session accepts a request only while t->idle_since
  * is set. Returns -ECANCELED if it was cancelled, or has been idle for IDLE_MAX. */
-static int next_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int next_cb(struct task *t, void *)
 {
 	if (!t->idle_since) {
 		if (t->request)

@@ -63,7 +63,7 @@ static int read_pages(const struct args *args, const char *method, page_handler 
 }
 
 /* Copies the entries of one @page to the struct pack @ctx. */
-static int gather_cb(const struct msgpack_object *page, void *ctx, struct err *e KEDGE_UNUSED)
+static int gather_cb(const struct msgpack_object *page, void *ctx, struct err *)
 {
 	const struct msgpack_object *entries = unpack_key(page, "entries");
 

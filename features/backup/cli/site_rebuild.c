@@ -99,7 +99,7 @@ static uint64_t revision_of_target(const struct args *args, bool is_local)
 
 /* Returns PROTO_E_NOT_YET until the contacted node has the leader's revision of the target. That node makes the plan,
  * and may lag behind. */
-static int poll_target(struct follow *f, struct err *e KEDGE_UNUSED)
+static int poll_target(struct follow *f, struct err *)
 {
 	return revision_of_target(f->args, true) < revision_of_target(f->args, false) ? PROTO_E_NOT_YET : 0;
 }

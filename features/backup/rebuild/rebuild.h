@@ -73,21 +73,21 @@ struct rebuild {
 /* ---- survey.c: decides what to do with each object ---- */
 
 /* Opens the backup of the configuration that r->request names, and creates an item for each of its objects. */
-int survey_read(struct rebuild *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int survey_read(struct rebuild *r);
 /* Calls survey_read(), and then decides the action of each item by comparing it with this cluster. */
-int survey_open(struct rebuild *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int survey_open(struct rebuild *r);
 /* Closes the backups of the configuration, and frees the items. */
 void survey_close(struct rebuild *r);
 
 /* Chooses a restore point for each VM, volume and image to restore, on the targets that this cluster has now. */
-int survey_points(struct rebuild *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int survey_points(struct rebuild *r);
 /* Chooses the restore point of @item on @target, and stores it in item->point. Returns PROTO_E_NOT_FOUND if there is
  * none. */
-int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target) KEDGE_MUST_CHECK;
+[[nodiscard]] int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target);
 /* Calls survey_select_point() for each target of @item until one has a point. The target that the administrator has
  * named is first, because the others may have been tampered with. Returns -EINPROGRESS if a dry run cannot search a
  * target because it is not defined yet. */
-int survey_search_targets(const struct rebuild *r, struct rebuild_item *item) KEDGE_MUST_CHECK;
+[[nodiscard]] int survey_search_targets(const struct rebuild *r, struct rebuild_item *item);
 
 /* [loop] Returns whether this cluster has the object or the boot file @key. */
 bool survey_exists(struct store *store, const struct resource_key *key);
@@ -120,10 +120,10 @@ bool survey_has_vm(const struct rebuild *r, const struct rebuild_item *item,
 
 /* Finds the restore point that has the data of each disk. Call it after the points are chosen. It may add items, which
  * invalidates all pointers into r->items. */
-int disks_survey(struct rebuild *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int disks_survey(struct rebuild *r);
 /* Replaces the definition in @point by the one that @configuration has for the task's VM or volume. */
-int merge_definition(struct task *t, const struct opened_point *configuration,
-		     struct opened_point *point) KEDGE_MUST_CHECK;
+[[nodiscard]] int merge_definition(struct task *t, const struct opened_point *configuration,
+				   struct opened_point *point);
 /* [any] Returns whether the strings @a and @b are equal. A missing value counts as "". */
 bool merge_strings_equal(const struct msgpack_object *a, const struct msgpack_object *b);
 /* [any] Returns whether two documents of a container differ in their image. @now is from the configuration, and @then
@@ -133,21 +133,21 @@ bool merge_has_other_image(const struct msgpack_object *now, const struct msgpac
  * from the restore point, were backed up. */
 bool merge_has_other_files(const struct msgpack_object *now, const struct msgpack_object *then);
 /* Replaces the definition in @point by @encoded, and takes ownership of that buffer. -EINVAL: it is malformed. */
-int merge_replace(struct task *t, struct buf *encoded, struct opened_point *point) KEDGE_MUST_CHECK;
+[[nodiscard]] int merge_replace(struct task *t, struct buf *encoded, struct opened_point *point);
 
 /* ---- stack.c: a rebuild that restores only one stack, r->request.stack ---- */
 
 /* Searches backwards from the configuration backup @chosen for the last one that has the whole stack, and stores that
  * in @chosen. Returns PROTO_E_NOT_FOUND if no backup has the stack. */
-int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen);
 /* [any] Drops the items that the stack does not need. Call it after survey_read(). -EINVAL: no item is left. */
-int stack_filter_items(struct rebuild *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_filter_items(struct rebuild *r);
 /* [loop] Applies the special rules of a stack's restore to @item, which this cluster lacks. Returns true if they have
  * decided the item's action. */
 bool stack_decide_action(const struct rebuild *r, struct store *store, struct rebuild_item *item);
 /* Creates the stack's network or load balancer @item. Unlike in the rebuild of a site, the object is validated, because
  * the cluster is in use. */
-int stack_apply(struct task *t, const struct rebuild_item *item) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_apply(struct task *t, const struct rebuild_item *item);
 
 /* ---- guards.c: saves and restores protection and isolation ---- */
 
@@ -158,16 +158,16 @@ void guards_pack(struct store *store, struct pack *p);
 const struct msgpack_object *guards_find(const struct opened_point *configuration, const char *part, const char *name);
 /* Opens the newest backup of the configuration for its guards, if the rebuild uses an earlier one. Overwrites the
  * task's spec and query. */
-int guards_open(struct rebuild *r) KEDGE_MUST_CHECK;
+[[nodiscard]] int guards_open(struct rebuild *r);
 /* [any] Returns the guards that apply to @item. They come from the newest configuration if it has the object with
  * the same UUID, and otherwise from the configuration that is being rebuilt. */
 const struct rebuild_guards *guards_choose(const struct rebuild *r, const struct rebuild_item *item);
 /* Adds the protection and the isolation from @configuration to the definition in @point, which is a restore point of
  * the task's VM or volume. */
-int guards_apply(struct task *t, const struct opened_point *configuration, struct opened_point *point) KEDGE_MUST_CHECK;
+[[nodiscard]] int guards_apply(struct task *t, const struct opened_point *configuration, struct opened_point *point);
 /* Amends the definition in @point for a restore job that a rebuild has started: calls merge_definition() and then
  * guards_apply() with the configurations that the job names. Does nothing if the job names none. */
-int guards_apply_for_job(struct task *t, struct opened_point *point) KEDGE_MUST_CHECK;
+[[nodiscard]] int guards_apply_for_job(struct task *t, struct opened_point *point);
 
 /* ---- objects.c: restores single objects ---- */
 
@@ -175,11 +175,11 @@ int guards_apply_for_job(struct task *t, struct opened_point *point) KEDGE_MUST_
  * or REBUILD_BLOCKED, or still REBUILD_RESTORE if a job was started for it. */
 void objects_restore(struct rebuild *r, struct rebuild_item *item);
 /* Restores only @item, without its dependencies. A site rebuild uses this function as r->restore. */
-int objects_restore_one(struct rebuild *r, struct rebuild_item *item) KEDGE_MUST_CHECK;
+[[nodiscard]] int objects_restore_one(struct rebuild *r, struct rebuild_item *item);
 /* [any] Appends the command that stores the object @item, with this @spec and the references @refs, to @ret. */
 void objects_add_put(const struct rebuild_item *item, struct message_bin spec, const struct buf *refs, struct buf *ret);
 /* Validates and applies @documents, in one log entry with @commands. New objects go into @project, unless it is "". */
-int objects_apply(struct task *t, const struct buf *documents, const char *project,
-		  const struct buf *commands) KEDGE_MUST_CHECK;
+[[nodiscard]] int objects_apply(struct task *t, const struct buf *documents, const char *project,
+				const struct buf *commands);
 
 #endif

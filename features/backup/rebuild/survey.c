@@ -146,8 +146,7 @@ static void read_network(struct message_bin spec, struct network_spec *ret)
 }
 
 /* Sets c->is_found if the stored network @spec conflicts with c->wanted in its subnet or, if requested, its number. */
-static void clash_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED,
-		     const struct store_resource *row KEDGE_UNUSED, struct message_bin spec)
+static void clash_cb(void *ctx, const struct resource_key *, const struct store_resource *, struct message_bin spec)
 {
 	struct clash *c = ctx;
 	uint32_t first[2], last[2];
@@ -232,7 +231,7 @@ static void decide_action(const struct rebuild *r, struct store *store, struct r
 		survey_decide(item, REBUILD_RESTORE, note_of(r, item, ops));
 }
 
-static bool is_withheld(const struct rebuild *r KEDGE_UNUSED, const struct rebuild_item *vm)
+static bool is_withheld(const struct rebuild *, const struct rebuild_item *vm)
 {
 	return vm->action == REBUILD_WITHHOLD;
 }

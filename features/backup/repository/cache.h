@@ -13,7 +13,7 @@ struct sqlite3_stmt;
 
 /* Opens a cache in the working directory. Each concurrent process locks a numbered subdirectory of its own. The cache
  * is emptied if it belongs to a repository with another ID than @repository. */
-int cache_open(const char *repository, struct cache **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cache_open(const char *repository, struct cache **ret, struct err *e);
 /* Deletes everything that is cached. */
 void cache_clear(struct cache *c);
 /* Commits the changes so far. A crash loses the changes since the last call. */

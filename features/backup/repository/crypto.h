@@ -23,7 +23,7 @@ struct id id_of(const void *p, size_t n);
 /* Returns @id in hexadecimal. */
 struct id_text id_format(const struct id *id);
 /* Parses a hexadecimal ID. Returns false if @text is NULL or invalid. */
-bool id_parse(const char *text, struct id *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool id_parse(const char *text, struct id *ret);
 /* Returns whether two IDs are equal. */
 bool id_equal(const struct id *a, const struct id *b);
 
@@ -33,14 +33,14 @@ struct key {
 };
 
 /* Derives a key from @password with scrypt. -EBADMSG: the parameters @n, @r and @p are invalid or too costly. */
-int key_derive(const char *password, const struct buf *salt, uint64_t n, uint64_t r, uint64_t p,
-	       struct key *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int key_derive(const char *password, const struct buf *salt, uint64_t n, uint64_t r, uint64_t p,
+			     struct key *ret);
 
 /* Encrypts and authenticates the @n bytes at @p with a random nonce, and appends the result to @ret. */
 void key_seal(const struct key *key, const void *p, size_t n, struct buf *ret);
 /* Authenticates and decrypts the @n bytes at @p, and appends the plaintext to @ret. -EBADMSG: the key is wrong, or the
  * data is damaged. */
-int key_unseal(const struct key *key, const uint8_t *p, size_t n, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int key_unseal(const struct key *key, const uint8_t *p, size_t n, struct buf *ret);
 
 /* The zstd contexts and the scratch buffer of one thread. Zero-initialize. */
 struct codec {
@@ -55,10 +55,10 @@ void codec_free(struct codec *c);
 void codec_compress(struct codec *c, const void *p, size_t n, struct buf *ret);
 /* Decompresses the @n bytes at @p, and appends the result to @ret. -EBADMSG: the input is invalid, or the result would
  * exceed @bytes_max. */
-int codec_decompress(struct codec *c, const void *p, size_t n, size_t bytes_max, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int codec_decompress(struct codec *c, const void *p, size_t n, size_t bytes_max, struct buf *ret);
 
 /* Decodes the base64 string @text, and appends the bytes to @ret. Returns false if @text is NULL, empty or invalid. */
-bool base64_parse(const char *text, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool base64_parse(const char *text, struct buf *ret);
 
 /* Computes the HMAC-SHA-256 of @text with @key. */
 void hmac_sha256(const struct buf *key, const struct buf *text, uint8_t ret[32]);

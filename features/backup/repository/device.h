@@ -46,33 +46,33 @@ struct device {
 
 /* [main] Opens the disk @input on @fd, an NBD socket or a regular file, and takes ownership of @fd. -EINVAL: the disk
  * is empty or too large. */
-int device_open(struct device *d, const struct repository_disk *input, int fd, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_open(struct device *d, const struct repository_disk *input, int fd, struct err *e);
 /* [main] Waits for the read-ahead, disconnects, and frees the buffers. May be called more than once. */
 void device_close(struct device *d);
 
 /* [main] Queries the device's block status, and sets `kinds` for each chunk of @disk. @disk must not be larger than the
  * device. */
-int device_map(struct device *d, const struct disk *disk, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_map(struct device *d, const struct disk *disk, struct err *e);
 /* [main] Returns in @ret the next batch of CHUNK_DATA chunks, with their IDs. The batch is valid until the next call,
  * and the following batch is read meanwhile. Do not call this after the last batch.
  *
  * If the destination of a restore has an unreadable block, all IDs of that batch are zero bits, and so match no
  * chunk. */
-int device_read(struct device *d, const struct batch **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_read(struct device *d, const struct batch **ret, struct err *e);
 
 /* [main] Frees the memory of device_map() and device_read(). Call it after the last batch. */
 void device_stop_reading(struct device *d);
 
 /* [any] Reads @n bytes at @offset, over NBD only. For the destination of a restore, an unreadable block returns
  * DEVICE_UNREADABLE instead of an error. */
-int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e);
 /* [any] Writes the @n bytes at @p to @offset, or @n zero bytes if @p is NULL. */
-int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e);
 /* [any] Writes zeroes with the NBD flag NO_HOLE, so that the server cannot treat the request as a TRIM. */
-int device_zero(struct device *d, uint64_t offset, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_zero(struct device *d, uint64_t offset, uint64_t n, struct err *e);
 /* [any] Sends an NBD TRIM for @n bytes at @offset. */
-int device_trim(struct device *d, uint64_t offset, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_trim(struct device *d, uint64_t offset, uint64_t n, struct err *e);
 /* [any] Sends an NBD flush. Does nothing for a regular file. */
-int device_flush(struct device *d, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int device_flush(struct device *d, struct err *e);
 
 #endif

@@ -24,8 +24,7 @@ struct recent {
 	struct buf content; /* empty if the slot is unused */
 };
 
-struct export
-{
+struct export {
 	struct repository *r;
 	struct manifest manifest;
 	struct exported disks[REPOSITORY_DISKS_MAX];

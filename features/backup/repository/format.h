@@ -19,11 +19,11 @@ void document_seal(const struct key *key, const struct buf *json, struct buf *re
 /* Decrypts and parses a document. Returns JSON that the caller releases, or NULL if the document is damaged. */
 struct json_t *document_open(const struct key *key, const struct buf *sealed);
 /* Decrypts and decompresses a document into @ret, which must be empty. Returns false if the document is damaged. */
-bool document_unseal(const struct key *key, const struct buf *sealed, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool document_unseal(const struct key *key, const struct buf *sealed, struct buf *ret);
 /* Appends the compact text of @json to @ret, and releases @json. */
 void document_print(struct json_t *json, struct buf *ret);
 /* Parses an RFC 3339 time. Returns false if @text is NULL or invalid. */
-bool document_time(const char *text, usec_t *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool document_time(const char *text, usec_t *ret);
 
 struct blob {
 	struct id id;
@@ -37,22 +37,22 @@ struct blob {
  * @b. */
 void blob_seal(const struct key *key, struct codec *c, const void *p, size_t n, struct blob *b, struct buf *ret);
 /* Decrypts and decompresses the blob @b at @sealed, checks its ID, and appends the plaintext to @ret. */
-int blob_open(const struct key *key, struct codec *c, const struct blob *b, const uint8_t *sealed,
-	      struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int blob_open(const struct key *key, struct codec *c, const struct blob *b, const uint8_t *sealed,
+			    struct buf *ret);
 /* Like blob_open(), but takes the blob from the complete content of its @pack, and replaces the content of @ret. */
-int blob_open_in(const struct key *key, struct codec *c, const struct blob *b, const struct buf *pack,
-		 struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int blob_open_in(const struct key *key, struct codec *c, const struct blob *b, const struct buf *pack,
+			       struct buf *ret);
 
 /* Appends a pack's encrypted header, and the header's length, to @ret. The header lists @blobs, and follows them in the
  * pack. */
 void pack_header_seal(const struct key *key, const struct buf *blobs, struct buf *ret);
 /* Parses the decrypted pack header @header, and replaces the content of @ret by its array of struct blob. */
-int pack_header_parse(const struct buf *header, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int pack_header_parse(const struct buf *header, struct buf *ret);
 /* Returns the file size of a pack that holds @blobs, including the header. */
 uint64_t pack_bytes(const struct buf *blobs);
 
 /* Parses one element of an index file's array `packs` into the pack's name @ret and its blobs @ret_blobs. */
-int index_pack_parse(const struct json_t *json, struct id *ret, struct buf *ret_blobs) KEDGE_MUST_CHECK;
+[[nodiscard]] int index_pack_parse(const struct json_t *json, struct id *ret, struct buf *ret_blobs);
 
 struct tree_node {
 	char name[NAME_BYTES_MAX]; /* empty if the name is too long, which happens only in restic's own snapshots */
@@ -66,7 +66,7 @@ struct tree_node {
  * IDs. */
 void tree_print(struct buf *tree, struct buf *ret);
 /* Parses a tree's JSON, and replaces @ret by its array of struct tree_node. */
-int tree_parse(const struct buf *json, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int tree_parse(const struct buf *json, struct buf *ret);
 /* Returns the entry @name of @tree, or NULL. */
 const struct tree_node *tree_find(const struct buf *tree, const char *name);
 /* Frees @tree and the content of its entries. */
@@ -78,9 +78,9 @@ struct point {
 };
 
 /* Appends the JSON of the snapshot file for @p to @ret. -EINVAL: a string is not UTF-8, or the time is out of range. */
-int point_print(const struct point *p, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int point_print(const struct point *p, struct buf *ret);
 /* Parses the JSON of a snapshot file. The caller must set `id` and `info.id`. */
-int point_parse(struct json_t *json, struct point *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int point_parse(struct json_t *json, struct point *ret);
 
 /* A disk is stored as files of DISK_FANOUT chunks each, below DISK_LEVELS levels of directories. */
 #define DISK_FANOUT     256u
@@ -110,13 +110,13 @@ struct manifest {
 /* Appends the JSON of @m to @ret. */
 void manifest_print(const struct manifest *m, struct buf *ret);
 /* Parses point.json. -EPROTONOSUPPORT: a newer release wrote the file. */
-int manifest_parse(const struct buf *json, struct manifest *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int manifest_parse(const struct buf *json, struct manifest *ret);
 /* Returns the disk @name, or NULL. */
 const struct disk *manifest_find(const struct manifest *m, const char *name);
 
 /* Records that @d is stored as the shadow @name, with the encryption key @key. Both are hexadecimal; @key is empty or
  * NULL for a plain shadow. Returns false if either is invalid. */
-bool disk_set_shadow(struct disk *d, const char *name, const char *key) KEDGE_MUST_CHECK;
+[[nodiscard]] bool disk_set_shadow(struct disk *d, const char *name, const char *key);
 /* Returns the number of chunks of @d. */
 uint64_t disk_chunks(const struct disk *d);
 /* Returns the length in bytes of chunk number @chunk. Only the last chunk can be shorter than `chunk_bytes`. */

@@ -29,8 +29,8 @@ void index_file_free(struct index_file *f);
 void index_file_print(const struct index_file *f, struct buf *ret);
 /* Parses @text quickly, but accepts only the exact layout that index_file_print() writes. Replaces the content of @ret.
  * On failure, returns false and leaves @ret empty. */
-bool index_file_scan(const struct buf *text, struct index_file *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool index_file_scan(const struct buf *text, struct index_file *ret);
 /* Like index_file_scan(), but slower, and accepts any JSON layout. */
-bool index_file_parse(const struct buf *text, struct index_file *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] bool index_file_parse(const struct buf *text, struct index_file *ret);
 
 #endif

@@ -73,7 +73,7 @@ struct repository {
 
 /* Decodes the state that the supervisor sent. An empty @encoded gives the initial state. -EINVAL: the state is invalid,
  * or from a newer release. */
-int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e);
 /* Returns whether the point @number is live: committed, and not pruned. */
 bool state_is_live(const struct state *s, uint64_t number);
 /* Returns the number of live points. */
@@ -86,38 +86,37 @@ void state_drop_newest(struct state *s);
 void state_set_live(struct state *s, const struct buf *points);
 /* Has the supervisor store r->state by a compare-and-set, and waits for the answer (B9). @base is the ID of a new point
  * that becomes the base of the next backup, or NULL. -ESTALE: this node is no longer the owner. */
-int state_commit(struct repository *r, const struct id *base, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int state_commit(struct repository *r, const struct id *base, struct err *e);
 
 /* ---- open.c ---- */
 
 /* Reads `config`, unlocks the master key, and opens the cache. The first backup also creates the repository. */
-int repository_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_open(struct repository *r, struct err *e);
 /* Locks the repository, and loads its points and its index. The index is skipped if lookup_open() succeeds. An owner
  * also finishes the deletions and the point that an earlier owner committed. */
-int repository_load(struct repository *r, bool is_exclusive, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_load(struct repository *r, bool is_exclusive, struct err *e);
 /* [any] Downloads the file @id in @directory, and checks that its hash is @id. -EBADMSG: the hash differs, and @ret has
  * the damaged content. */
-int repository_get(struct repository *r, const char *directory, const struct id *id, struct buf *ret,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_get(struct repository *r, const char *directory, const struct id *id, struct buf *ret,
+				 struct err *e);
 /* Downloads a file like repository_get(), then decrypts it and parses its JSON. The caller releases *@ret, which is
  * NULL on failure. */
-int repository_read(struct repository *r, const char *directory, const struct id *id, struct json_t **ret,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_read(struct repository *r, const char *directory, const struct id *id, struct json_t **ret,
+				  struct err *e);
 /* Uploads @content unchanged to @directory, with its hash as the file name. */
-int repository_put(struct repository *r, const char *directory, const struct buf *content,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_put(struct repository *r, const char *directory, const struct buf *content, struct err *e);
 /* Compresses, encrypts and uploads @json to @directory. Sets @ret to the file's ID, even on failure. */
-int repository_write(struct repository *r, const char *directory, const struct buf *json, struct id *ret,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_write(struct repository *r, const char *directory, const struct buf *json, struct id *ret,
+				   struct err *e);
 
 /* ---- lock.c ---- */
 
 /* Writes this process's lock file (B11). An owner then checks the other locks, and returns -EBUSY on a conflict. A
  * reader ignores other locks, and succeeds even if it cannot write its lock: a restore must work with read-only
  * credentials, and despite the lock of a destroyed cluster. */
-int lock_acquire(struct repository *r, bool is_exclusive, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lock_acquire(struct repository *r, bool is_exclusive, struct err *e);
 /* Checks that this process's lock has existed without a gap. -EAGAIN: the lock was removed. */
-int lock_confirm(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lock_confirm(struct repository *r, struct err *e);
 /* [any] Replaces the lock file by a fresh file when that is due. A callback for supervisor_watch(). */
 void lock_refresh_cb(void *repository);
 /* [any] Deletes the lock file, unless `outlasts` is set. A callback for supervisor_watch(). */
@@ -126,16 +125,16 @@ void lock_release_cb(void *repository);
 /* ---- points.c ---- */
 
 /* Decrypts and parses the snapshot file @sealed, and sets the point's IDs. -EBADMSG: the file is damaged. */
-int points_parse(const struct repository *r, const struct buf *sealed, struct point *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int points_parse(const struct repository *r, const struct buf *sealed, struct point *ret);
 /* Loads the snapshot files into r->points, without those of pruned points. If the target has newer points than the
  * state, the state adopts the target's points. */
-int points_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int points_load(struct repository *r, struct err *e);
 /* Returns the restore point @id, or the newest point if @id is empty. Returns NULL, with -ENOENT in @e, if there is no
  * such point. */
 const struct point *points_find(const struct repository *r, const char *id, struct err *e);
 /* Publishes a committed point (B10): uploads the snapshot file that is in the state, and commits the state without that
  * file. A point that has lost data meanwhile is dropped instead. */
-int points_publish(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int points_publish(struct repository *r, struct err *e);
 
 /* ---- retention.c ---- */
 
@@ -146,10 +145,10 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 
 /* Updates the cache from the target's index files, and lists the packs into r->packs. Only packs that exist with the
  * right size are usable afterwards (B11). Ends the use of lookup files. */
-int index_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int index_load(struct repository *r, struct err *e);
 /* Like index_load(), but a reader that follows a repository from point to point may skip the listing. All packs in the
  * index are then usable, and r->trusts_index is set. */
-int index_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int index_open(struct repository *r, struct err *e);
 /* Records that the pack in row @pack could not be read, so that the next index_open() lists the packs. */
 void index_doubt_pack(struct repository *r, int64_t pack);
 /* Adds the pack @name and its @blobs to the cache unless the pack is known, and returns the pack's row. A new pack is
@@ -159,18 +158,18 @@ int64_t index_add_pack(struct repository *r, const struct id *name, struct buf *
 bool index_needs_recovery(const struct repository *r);
 /* Writes index files for the uploaded packs that no index file lists yet. @point is the number of the backup that needs
  * these packs, or 0. */
-int index_write(struct repository *r, uint64_t point, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int index_write(struct repository *r, uint64_t point, struct err *e);
 
 /* ---- reader.c: reads replace the content of @ret, and return -EBADMSG for missing or damaged data ---- */
 
 /* Reads the plaintext of the blob @id, and checks it against @id. */
-int read_blob(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int read_blob(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e);
 /* Reads and parses the tree @id into an array of struct tree_node. */
-int read_tree(struct repository *r, const struct id *id, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int read_tree(struct repository *r, const struct id *id, struct buf *ret, struct err *e);
 /* [any] Downloads @length bytes at @offset of @pack, or the whole pack if @length is 0. -EREMCHG: the pack was
  * deleted. */
-int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size_t length, struct buf *ret,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size_t length,
+			    struct buf *ret, struct err *e);
 /* [any] Sets @e to "pack is damaged", and returns -EBADMSG. */
 int err_damaged_pack(const struct id *pack, struct err *e);
 /* [any] Sets @e to "pack was deleted", and returns -EREMCHG, which tells callers to load the index again. */
@@ -182,8 +181,8 @@ int record_damaged_pack(struct repository *r, int64_t pack, struct err *e);
 int err_missing_blob(const struct id *id, struct err *e);
 /* Reads the list of disks of the point @p into @ret. Unless @ret_files is NULL, also reads the tree of the point's
  * small files. */
-int read_point(struct repository *r, const struct point *p, struct manifest *ret, struct buf *ret_files,
-	       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int read_point(struct repository *r, const struct point *p, struct manifest *ret, struct buf *ret_files,
+			     struct err *e);
 
 /* Finds the chunks of a disk in its trees. It caches one tree per level, so ascending access is fast. To initialize a
  * cursor, set `r` and `disk`, and zero the rest. */
@@ -196,9 +195,9 @@ struct cursor {
 
 /* Sets @ret to the ID of the tree at @level that contains chunk number @chunk. Level 0 is the directory with the data
  * file, and DISK_LEVELS is the disk's root. */
-int cursor_tree(struct cursor *c, int level, uint64_t chunk, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cursor_tree(struct cursor *c, int level, uint64_t chunk, struct id *ret, struct err *e);
 /* Sets @ret to the blob ID of chunk number @chunk. */
-int cursor_chunk(struct cursor *c, uint64_t chunk, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int cursor_chunk(struct cursor *c, uint64_t chunk, struct id *ret, struct err *e);
 /* Frees the cursor's cached trees. */
 void cursor_free(struct cursor *c);
 
@@ -225,7 +224,7 @@ struct marks {
 };
 
 /* Marks @tree and all blobs below it as used. -EBADMSG: a blob is missing, or a tree is unreadable. */
-int marks_add(struct repository *r, struct marks *m, const struct id *tree, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int marks_add(struct repository *r, struct marks *m, const struct id *tree, struct err *e);
 /* Returns whether the blob @b is marked as used. */
 bool marks_has(const struct marks *m, const struct blob *b);
 /* Frees the bitmaps, which leaves @m empty and reusable. */
@@ -234,7 +233,7 @@ void marks_free(struct marks *m);
 void marks_remember(struct repository *r, const struct id *tree);
 /* Checks that all blobs below @tree exist, and remembers that. Reads nothing if the cache knows it already, so @m does
  * not get all marks; it only saves reading the subtrees that several calls share, and may be NULL. */
-int marks_check(struct repository *r, struct marks *m, const struct id *tree, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int marks_check(struct repository *r, struct marks *m, const struct id *tree, struct err *e);
 
 /* ---- writer.c ---- */
 
@@ -244,13 +243,13 @@ struct writer;
  * apply. */
 struct writer *writer_open(struct repository *r, uint64_t point);
 /* Stores the @n bytes at @p as a blob, unless the repository already has that blob. Sets @ret to the blob's ID. */
-int writer_add(struct writer *w, bool is_tree, const void *p, size_t n, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int writer_add(struct writer *w, bool is_tree, const void *p, size_t n, struct id *ret, struct err *e);
 /* Sorts and serializes @tree, and stores it like writer_add(). */
-int writer_add_tree(struct writer *w, struct buf *tree, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int writer_add_tree(struct writer *w, struct buf *tree, struct id *ret, struct err *e);
 /* Stores the already encrypted blob @b, without checking for a duplicate. */
-int writer_add_sealed(struct writer *w, struct blob b, const uint8_t *sealed, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int writer_add_sealed(struct writer *w, struct blob b, const uint8_t *sealed, struct err *e);
 /* Uploads the remaining packs, waits for all uploads, and frees @w. The caller must write the last index file. */
-int writer_close(struct writer *w, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int writer_close(struct writer *w, struct err *e);
 
 /* ---- deletion.c (B12) ---- */
 
@@ -261,20 +260,20 @@ struct deletions {
 
 /* Deletes the files in @d: rewrites the index without the dropped packs, commits the state with a deletion list, and
  * then deletes the files. With @tidies, also merges small and redundant index files. Frees the arrays of @d. */
-int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e);
 /* Finishes the deletion list that an earlier run committed, and loads the index again. */
-int deletions_resume(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deletions_resume(struct repository *r, struct err *e);
 /* Copies the intact blobs out of the packs that the cache knows to be damaged, and deletes those packs and any damaged
  * index files. */
-int deletions_repair(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deletions_repair(struct repository *r, struct err *e);
 /* Adds the pack @name to @d, and marks it as unusable in the cache. */
 void deletions_add_pack(struct repository *r, const struct id *name, struct deletions *d);
 /* Frees the arrays of @d. */
 void deletions_free(struct deletions *d);
 /* Copies blobs from @packs (cache rows, as int64_t) into new packs, and adds the old packs to @d. With @marks, it
  * copies the used blobs, and fails if one of them is damaged. With NULL, it copies all intact blobs. */
-int deletions_repack(struct repository *r, const struct buf *packs, const struct marks *marks, struct deletions *d,
-		     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deletions_repack(struct repository *r, const struct buf *packs, const struct marks *marks,
+				   struct deletions *d, struct err *e);
 /* An SQL condition: the index file `f` lists recent uploads of an unfinished backup, which a prune must keep. Its
  * parameters are the next point's number and deletions_spare_since(). */
 #define IS_SPARED "(f.point >= ? AND f.written >= ?)"
@@ -295,7 +294,7 @@ struct inputs {
 };
 
 /* Sends @ready to the supervisor, and receives the inputs. -EINVAL: they are invalid, repeated or too many. */
-int inputs_receive(struct repository_ready ready, struct inputs *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int inputs_receive(struct repository_ready ready, struct inputs *ret, struct err *e);
 
 /* ---- inspect.c ---- */
 
@@ -305,41 +304,41 @@ void inspect_send_disk(const struct disk *d);
 /* ---- the operations; enum repository_operation has the details ---- */
 
 /* Runs BACKUP: stores the supervisor's disks and files as a new restore point. */
-int backup_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int backup_run(struct repository *r, struct err *e);
 /* Runs BROWSE: sends the names of the directories directly below the target's path. */
-int browse_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int browse_run(struct repository *r, struct err *e);
 /* Runs a dry run of COLLECT: sends the points that would be pruned, and changes nothing. */
-int collect_dry_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int collect_dry_run(struct repository *r, struct err *e);
 /* Runs COLLECT: prunes restore points, and frees their space. */
-int collect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int collect_run(struct repository *r, struct err *e);
 /* Runs DESTROY: deletes all files of the repository. */
-int destroy_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int destroy_run(struct repository *r, struct err *e);
 /* Runs EXPORT: serves the disks of a restore point over NBD. Returns only on failure. */
-int export_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int export_run(struct repository *r, struct err *e);
 /* Runs FETCH_ABSENT: fills all blocks that the volumes of an instant restore still lack. */
-int fetch_absent_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int fetch_absent_run(struct repository *r, struct err *e);
 /* Runs FETCH_MAP: writes the map of absent blocks into each volume of an instant restore. */
-int fetch_map_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int fetch_map_run(struct repository *r, struct err *e);
 /* Runs FETCH_WANTED: fills the blocks that clients wait for, until the instant restore is complete. */
-int fetch_wanted_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int fetch_wanted_run(struct repository *r, struct err *e);
 /* Runs LIST: sends each of Kedge's restore points, oldest first. */
-int list_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int list_run(struct repository *r, struct err *e);
 /* Runs FIND: returns -ENOENT unless the target's path has a repository's key file. */
-int find_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int find_run(struct repository *r, struct err *e);
 /* Runs PROBE: tests that the target works, and measures its space. */
-int probe_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int probe_run(struct repository *r, struct err *e);
 /* Runs PROTECT: extends the S3 Object Lock of the repository's files. */
-int protect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int protect_run(struct repository *r, struct err *e);
 /* Runs RESTORE: writes the disks of a restore point to their destinations. */
-int restore_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_run(struct repository *r, struct err *e);
 /* Runs SHOW: sends a restore point with its disks and files. */
-int show_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int show_run(struct repository *r, struct err *e);
 /* Runs VERIFY or REPAIR: checks all restore points and a sample of the packs. -EBADMSG: damage was found. */
-int verify_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int verify_run(struct repository *r, struct err *e);
 /* Opens and loads the repository, and fails unless every restore point has all its blobs. Reads no disk data. */
 int repository_check_points(struct repository *r, struct err *e);
 /* Returns the number of restore points that are missing or incomplete, or a negative error. The repository must be
  * loaded. */
-int repository_count_incomplete(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int repository_count_incomplete(struct repository *r, struct err *e);
 
 #endif

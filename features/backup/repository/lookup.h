@@ -58,13 +58,13 @@ bool lookup_open(struct repository *r);
 bool lookup_is_open(const struct repository *r);
 /* Searches the lookup files for the @n blobs @ids, and adds the packs that it finds to the cache. Does nothing unless
  * lookup_is_open(). */
-int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t n, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t n, struct err *e);
 /* Returns whether the error @rc may only be a result of using lookup files instead of the index. If so, call
  * lookup_fall_back(), and try again. */
 bool lookup_may_be_cause(const struct repository *r, int rc);
 /* Falls back after a failed lookup: lists the lookup files again, and stops trusting the cached packs. If an earlier
  * call has done that with the same files, loads the index. Blob rows that the caller holds become invalid. */
-int lookup_fall_back(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int lookup_fall_back(struct repository *r, struct err *e);
 
 /* ---- lookup_files.c: these need the loaded index. They do not fail the operation; the next one catches up ---- */
 

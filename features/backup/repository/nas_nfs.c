@@ -147,7 +147,7 @@ static int open_file(struct nas_connection *c, const char *path, uint64_t *ret_b
 	return rc;
 }
 
-static void written_cb(int rc, struct nfs_context *nfs KEDGE_UNUSED, void *data KEDGE_UNUSED, void *ctx)
+static void written_cb(int rc, struct nfs_context *, void *, void *ctx)
 {
 	struct nas_connection *c = ctx;
 

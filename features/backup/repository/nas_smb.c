@@ -144,8 +144,8 @@ static int end_call(struct nas_connection *c, bool is_ok)
 }
 
 /* Gives libsmbclient the domain, user and password. The target's account is USER, USER@DOMAIN or DOMAIN\USER. */
-static void credentials_cb(SMBCCTX *context, const char *server KEDGE_UNUSED, const char *share KEDGE_UNUSED,
-			   char *domain, int domain_size, char *user, int user_size, char *password, int password_size)
+static void credentials_cb(SMBCCTX *context, const char *, const char *, char *domain, int domain_size, char *user,
+			   int user_size, char *password, int password_size)
 {
 	const struct nas_connection *c = smb.getOptionUserData(context);
 	const char *account = c->address->location->account, *separator = strchr(account, '\\');
@@ -157,7 +157,7 @@ static void credentials_cb(SMBCCTX *context, const char *server KEDGE_UNUSED, co
 	text_fit(password, (size_t)password_size, c->address->location->secret);
 }
 
-static void log_cb(void *ctx KEDGE_UNUSED, int level KEDGE_UNUSED, const char *text KEDGE_UNUSED)
+static void log_cb(void *, int, const char *)
 {
 }
 

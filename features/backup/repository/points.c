@@ -31,8 +31,7 @@ static void add_point(struct repository *r, const struct id *id, const struct bu
 }
 
 /* Caches and adds a downloaded snapshot file. Ignores a file that was deleted since the listing. */
-static int fetched_cb(struct repository *r, const struct id *id, const struct buf *sealed, int rc,
-		      struct err *e KEDGE_UNUSED)
+static int fetched_cb(struct repository *r, const struct id *id, const struct buf *sealed, int rc, struct err *)
 {
 	if (rc == 0) {
 		(void)CACHE_RUN(r->cache, "REPLACE INTO snapshots VALUES (?, ?)", "hb", id, sealed);

@@ -12,8 +12,8 @@ typedef int (*prefetch_done)(struct repository *r, const struct id *id, const st
 
 /* [main] Downloads the files @ids (an array of struct id) from @directory, and calls @done for each, in the order of
  * @ids. Returns the first error of @done. */
-int prefetch_each(struct repository *r, const char *directory, const struct buf *ids, prefetch_done done,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int prefetch_each(struct repository *r, const char *directory, const struct buf *ids, prefetch_done done,
+				struct err *e);
 /* [any] Returns how many requests to keep in flight. */
 size_t prefetch_width(const struct repository *r);
 

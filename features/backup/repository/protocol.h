@@ -186,7 +186,7 @@ struct repository_ready {
 
 /* What the destination of a restore contains beforehand. If that content is worth keeping, the restore reads and checks
  * all data that it needs before its first write. After a failed restore, the destination holds ANYTHING. */
-enum repository_holds {
+enum repository_holds : uint32_t {
 	REPOSITORY_HOLDS_ZEROES,
 	REPOSITORY_HOLDS_ANYTHING, /* unknown content: the restore reads it, and writes the chunks that differ */
 	REPOSITORY_HOLDS_PREVIOUS, /* exactly the request's point `previous`; as ANYTHING if that point is gone */
@@ -208,8 +208,8 @@ struct repository_disk {
 	 * are read. A hole that is not reported as zeroes is unchanged since the base point's disk of the same name.
 	 * Never set this for a volume. */
 	bool is_view;
-	uint32_t holds; /* RESTORE: an enum repository_holds; the destination must be at least as large as the disk */
-	uint64_t bytes, data_bytes; /* SHOW: the disk's size, and the bytes in its non-zero chunks */
+	enum repository_holds holds; /* RESTORE: the destination must be at least as large as the disk */
+	uint64_t bytes, data_bytes;  /* SHOW: the disk's size, and the bytes in its non-zero chunks */
 	/* The name of the shadow (a reflinked snapshot file) that holds the disk's content (B18). For BACKUP, the
 	 * shadow replaces the descriptor, and `bytes` must be set. RESTORE sends disks with shadows before `ready`, so
 	 * that the supervisor can let the volume engine restore them instead. */

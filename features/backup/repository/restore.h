@@ -43,16 +43,15 @@ struct restore {
 };
 
 /* Loads the restore point, opens the destination disks, calls @body, and cleans up. Returns the first error. */
-int restore_perform(struct repository *r, int (*body)(struct restore *s, struct err *e),
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_perform(struct repository *r, int (*body)(struct restore *s, struct err *e), struct err *e);
 /* Schedules the blob @id to be written as chunk number @chunk of @disk, by adding a row to the SQL table `work`. A
  * chunk with @is_zero needs no blob. -EBADMSG: the index lacks the blob. */
-int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const struct id *id, bool is_zero,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const struct id *id, bool is_zero,
+				     struct err *e);
 /* Downloads and checks all scheduled chunks that are not zeroes, and the disks that are shadows. Also writes them if
  * s->writes is set. */
-int restore_fetch_all(struct restore *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_fetch_all(struct restore *s, struct err *e);
 /* [any] Tells the destination of an instant restore that a chunk is damaged, by a TRIM request (R6). */
-int restore_note_damage(struct restore *s, size_t disk, uint64_t chunk, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int restore_note_damage(struct restore *s, size_t disk, uint64_t chunk, struct err *e);
 
 #endif

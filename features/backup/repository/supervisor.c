@@ -57,7 +57,7 @@ static int send_message(const struct message_type *type, const void *message, in
 	return rc;
 }
 
-_Noreturn void supervisor_exit(struct repository_result *result, const struct err *e)
+[[noreturn]] void supervisor_exit(struct repository_result *result, const struct err *e)
 {
 	struct repository_result empty = {0};
 
@@ -80,7 +80,7 @@ _Noreturn void supervisor_exit(struct repository_result *result, const struct er
 	_exit(e->code != 0);
 }
 
-static _Noreturn void cancel(void)
+[[noreturn]] static void cancel(void)
 {
 	supervisor_exit(NULL, &(struct err){.code = -ECANCELED, .text = "cancelled"});
 }

@@ -39,7 +39,7 @@ void supervisor_transfer(_Atomic uint64_t *counter, size_t n);
 void supervisor_sleep(usec_t duration);
 
 /* [any] Runs the cleanup callback, sends @result (may be NULL) with the outcome and text of @e, and exits. */
-_Noreturn void supervisor_exit(struct repository_result *result, const struct err *e);
+[[noreturn]] void supervisor_exit(struct repository_result *result, const struct err *e);
 
 /* A function that runs in its own thread. Zero-initialize. */
 struct task {

@@ -55,17 +55,17 @@ struct target {
 
 /* [main] Opens the target at @location. Opening a directory target needs root. Failed requests are retried for
  * @patience. With @creates, the location's path is created if it is missing. */
-int target_open(struct target *t, const struct repository_location *location, usec_t patience, bool creates,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_open(struct target *t, const struct repository_location *location, usec_t patience,
+			      bool creates, struct err *e);
 /* Returns whether @path is empty, or a relative path of A-Z a-z 0-9 . _ - without empty, "." or ".." components. */
 bool target_path_is_valid(const char *path);
 /* [main] Implements target_open() for a local or mounted directory. */
-int target_directory_open(struct target *t, bool creates, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_directory_open(struct target *t, bool creates, struct err *e);
 /* [main] Implements target_open() for NFS and SMB. Connects only at the first request. */
-int target_nas_open(struct target *t, bool creates, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_nas_open(struct target *t, bool creates, struct err *e);
 /* [main] Implements target_open() for S3 and Azure: validates the URL and the credentials' form, but sends no
  * request. */
-int target_http_open(struct target *t, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_http_open(struct target *t, struct err *e);
 
 /* Converts the block counts of statvfs() to bytes. Free space is capped at the total, because a server with a quota may
  * report more. */
@@ -92,18 +92,18 @@ struct target_retry {
 bool target_wait_to_retry(struct target *t, struct target_retry *retry, int rc);
 
 /* Uploads the file @name, with retries. The file appears complete and durable, or not at all. */
-int target_put(struct target *t, const char *name, const struct buf *content, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_put(struct target *t, const char *name, const struct buf *content, struct err *e);
 /* Downloads @length bytes at @offset of the file @name, with retries, and replaces the content of @ret. A @length of 0
  * reads the whole file. */
-int target_get(struct target *t, const char *name, uint64_t offset, size_t length, struct buf *ret,
-	       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_get(struct target *t, const char *name, uint64_t offset, size_t length, struct buf *ret,
+			     struct err *e);
 /* Deletes the file @name, with retries. Succeeds if the file is already missing. */
 int target_remove(struct target *t, const char *name, struct err *e);
 
 /* S3 only: reads a @subresource, such as "retention", of the file @name, or of the bucket if @name is NULL. With a
  * @body, sets the subresource instead. The response replaces the content of @ret. */
-int target_subresource(struct target *t, const char *name, const char *subresource, const struct buf *body,
-		       struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_subresource(struct target *t, const char *name, const char *subresource,
+				     const struct buf *body, struct buf *ret, struct err *e);
 
 /* A version of an S3 object, or a delete marker. */
 struct target_version {
@@ -121,16 +121,16 @@ struct version_marker {
 
 /* Parses one page of ListObjectVersions. Appends its versions, or its directories, to @ret as struct target_version,
  * and advances @marker. -EBADMSG: the page is invalid. */
-int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants_directories,
-			   struct version_marker *marker, struct buf *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants_directories,
+					 struct version_marker *marker, struct buf *ret);
 
 /* S3 only: requests the next page of versions below the target's path, and parses it with listing_parse_versions().
  * Makes one attempt. */
-int target_list_versions(struct target *t, bool wants_directories, struct version_marker *marker, struct buf *ret,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_list_versions(struct target *t, bool wants_directories, struct version_marker *marker,
+				       struct buf *ret, struct err *e);
 /* S3 only: downloads a range of one @version of an object, and appends it to @ret. Makes one attempt. */
-int target_get_version(struct target *t, const struct target_version *version, uint64_t offset, size_t length,
-		       struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_get_version(struct target *t, const struct target_version *version, uint64_t offset,
+				     size_t length, struct buf *ret, struct err *e);
 
 /* The read-only driver for an S3 bucket as it was at the time `as_of`. */
 extern const struct target_driver target_versions_driver;
@@ -142,15 +142,15 @@ struct target_file {
 
 /* Lists @directory, and replaces @ret by an array of struct target_file, sorted by ID. Ignores files whose names are
  * not IDs. */
-int target_list(struct target *t, const char *directory, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int target_list(struct target *t, const char *directory, struct buf *ret, struct err *e);
 /* Returns the file @id in @files, a result of target_list(), or NULL. */
 const struct target_file *target_find(const struct buf *files, const struct id *id);
 
 /* Parses one page of an S3 or Azure listing, and calls @found for each name, with @prefix removed. Sets @ret_next to
  * the NUL-terminated marker of the next page, or empties it after the last page. -EBADMSG: the page is invalid, and
  * @found was not called. */
-int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool wants_directories, target_found found,
-		  void *ctx, struct buf *ret_next) KEDGE_MUST_CHECK;
+[[nodiscard]] int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool wants_directories,
+				target_found found, void *ctx, struct buf *ret_next);
 /* Copies the text of an XML element to @ret, or "" if the element is missing. @path is a NULL-terminated list of
  * element names below the root. */
 void listing_text(const struct buf *xml, const char *const *path, char *ret, size_t size);

@@ -110,12 +110,12 @@ static int list_versions(struct target *t, const char *directory, target_found f
 	return rc;
 }
 
-static int refuse_change(struct target *t KEDGE_UNUSED, const char *name KEDGE_UNUSED, struct err *e)
+static int refuse_change(struct target *, const char *, struct err *e)
 {
 	return err_set(e, -EACCES, "a target with as-of is read-only; use another target");
 }
 
-static int refuse_put(struct target *t, const char *name, const struct buf *content KEDGE_UNUSED, struct err *e)
+static int refuse_put(struct target *t, const char *name, const struct buf *, struct err *e)
 {
 	return refuse_change(t, name, e);
 }

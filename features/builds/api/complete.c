@@ -61,7 +61,7 @@ static bool has_blank_disk(const struct completion *x)
 	return false;
 }
 
-static int volume_size_cb(void *ctx, const char *disk, uint64_t *ret, struct err *e KEDGE_UNUSED)
+static int volume_size_cb(void *ctx, const char *disk, uint64_t *ret, struct err *)
 {
 	struct store_volume volume;
 
@@ -69,7 +69,7 @@ static int volume_size_cb(void *ctx, const char *disk, uint64_t *ret, struct err
 	return 0;
 }
 
-static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t *ret_size, struct err *e KEDGE_UNUSED)
+static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t *ret_size, struct err *)
 {
 	const struct completion *x = ctx;
 	struct store_image image;
@@ -82,7 +82,7 @@ static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t 
 }
 
 static int service_image_cb(void *ctx, const struct container_service *service, char ret[NAME_BYTES_MAX],
-			    uint64_t *ret_size, struct err *e KEDGE_UNUSED)
+			    uint64_t *ret_size, struct err *)
 {
 	const struct completion *x = ctx;
 	struct store_image image;

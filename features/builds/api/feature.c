@@ -16,8 +16,7 @@ static const struct param params_install[] = {
 	{0},
 };
 
-static int list_catalog(struct api *api KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
-			struct pack *out, struct err *e KEDGE_UNUSED)
+static int list_catalog(struct api *, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	pack_map(out);
 	pack_key(out, "images");

@@ -49,18 +49,18 @@ void builds_read_plan(int directory, struct buf *ret);
 extern const struct param params_convert[];
 int method_image_convert(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* As builds_add_job(), on the node that has the uploaded file of @spec. PROTO_E_NOT_FOUND: no reachable node has it. */
-int uploads_add_job(struct api *api, const char *kind, const char *project, struct build_spec *spec, struct change *c,
-		    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int uploads_add_job(struct api *api, const char *kind, const char *project, struct build_spec *spec,
+				  struct change *c, struct err *e);
 /* [worker] Copy the uploaded file into the job's @directory, for the user @owner, and give up the original. */
-int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t owner, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t owner, struct err *e);
 
 /* pulls.c: the finished pull of @container for the VM or set @vm. This sets its digest. PROTO_E_NOT_YET: the pull is
  * active. A dry run succeeds without a pull: @ret stays zero, and an unknown digest gets a placeholder. */
-int pulls_resolve(struct api *api, const struct applying *a, const char *vm, struct vm_container *container,
-		  struct store_job *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pulls_resolve(struct api *api, const struct applying *a, const char *vm,
+				struct vm_container *container, struct store_job *ret, struct err *e);
 /* Refuses a document that was read and edited, and still has the digest of the @old image. */
-int pulls_check_digest(const struct applying *a, const struct vm_container *c, const struct vm_container *old,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pulls_check_digest(const struct applying *a, const struct vm_container *c,
+				     const struct vm_container *old, struct err *e);
 /* False: @pull is zero, or has lost that image. */
 bool pulls_output(struct api *api, const struct store_job *pull, const char *output, struct store_image *ret);
 
@@ -76,8 +76,8 @@ void imports_find_alerts(struct trouble_list *l);
 /* False: @job is not that of an import as it is defined now. */
 bool imports_load(struct api *api, const struct store_job *job, struct import_spec *ret);
 /* Add the VMs of @plan to the empty @c. */
-int imports_apply(struct api *api, const struct import_spec *import, const struct msgpack_object *plan,
-		  struct change *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int imports_apply(struct api *api, const struct import_spec *import, const struct msgpack_object *plan,
+				struct change *c, struct err *e);
 /* Add the deletion of the VMs that @job has not finished. False: there are none. */
 bool imports_discard(struct api *api, const char *job, struct change *c);
 void imports_add_done(struct api *api, const char *name, struct change *c);
@@ -86,11 +86,11 @@ void imports_add_done(struct api *api, const char *name, struct change *c);
 int method_import_begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_import_end(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* -EINVAL: the volume has left its VM. */
-int import_find_volume(struct store *store, const struct store_restoring *row, struct store_volume *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int import_find_volume(struct store *store, const struct store_restoring *row, struct store_volume *ret,
+				     struct err *e);
 
 /* import_job.c: [worker] as job_run_worker(). Unless @ret_is_complete, the worker has left images and their plan. */
-int import_job_run(struct job_attempt *a, struct job_process *p, bool *ret_is_complete, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int import_job_run(struct job_attempt *a, struct job_process *p, bool *ret_is_complete, struct err *e);
 
 /* controller.c */
 bool builds_step(struct api *api);

@@ -49,7 +49,7 @@ static void find_root(struct supplier *s, const struct vm_spec *in)
 		memcpy(s->root, in->disks[0].image, sizeof s->root);
 }
 
-static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t *ret_size, struct err *e KEDGE_UNUSED)
+static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t *ret_size, struct err *)
 {
 	const struct supplier *s = ctx;
 	struct store_image image;

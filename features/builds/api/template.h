@@ -7,8 +7,8 @@
 
 /* [loop] Add what the template @t of @plan needs from a pull. @old is the stored template, or NULL. The last two
  * digests are replaced together with the image. */
-int builds_complete_template(struct plan *plan, struct vm_spec *t, const struct vm_spec *old,
-			     char kernel[DIGEST_BYTES_MAX], char initrd[DIGEST_BYTES_MAX],
-			     struct mistake *m) KEDGE_MUST_CHECK;
+[[nodiscard]] int builds_complete_template(struct plan *plan, struct vm_spec *t, const struct vm_spec *old,
+					   char kernel[DIGEST_BYTES_MAX], char initrd[DIGEST_BYTES_MAX],
+					   struct mistake *m);
 
 #endif

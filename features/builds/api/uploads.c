@@ -108,7 +108,7 @@ struct expiry {
 	const char *digest;
 };
 
-static void expire_on_core(void *api KEDGE_UNUSED, void *arg)
+static void expire_on_core(void *, void *arg)
 {
 	const struct expiry *x = arg;
 

@@ -20,21 +20,21 @@ struct output {
 };
 
 /* Call output_close() in any case. */
-int output_open(const char *path, enum crypto_algorithm hash, uint64_t bytes_max, struct output *ret,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int output_open(const char *path, enum crypto_algorithm hash, uint64_t bytes_max, struct output *ret,
+			      struct err *e);
 /* An http_sink. */
 int output_write(void *output, const void *p, size_t n, struct err *e);
 /* Returns @rc, unless that is 0 and the file is incomplete, or its digest is not @expected, which may be NULL. */
-int output_close(struct output *o, int rc, const char *expected, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int output_close(struct output *o, int rc, const char *expected, struct err *e);
 /* -ENOSPC before the node's own data would lack space. */
-int output_check_space(struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int output_check_space(struct err *e);
 
 /* ---- tool.c ---- */
 
 /* Run the helper @argv[0]. With @is_confined, it has no network, and no files but the directory and the system's
  * programs. @ret_line gets the first line of its output. Its standard input is WORKER_CHANNEL_FD during the step
  * NODE_IMPORT_WRITE. */
-int tool_start(const char **argv, bool is_confined, char ret_line[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int tool_start(const char **argv, bool is_confined, char ret_line[PATH_BYTES_MAX], struct err *e);
 
 /* ---- fetch.c ---- */
 
@@ -48,8 +48,8 @@ struct fetch {
 
 /* GET @url, following redirects, but only to addresses that the job's author may reach. @authorization is a header's
  * value or NULL, and is not sent to other servers. -EACCES: the server wants credentials. */
-int fetch_get(struct fetch *f, const char *url, const char *authorization, struct output *to,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int fetch_get(struct fetch *f, const char *url, const char *authorization, struct output *to,
+			    struct err *e);
 
 /* ---- layers.c: @digest is in hexadecimal ---- */
 
@@ -65,6 +65,6 @@ int import_run(const struct worker *w, const struct build_spec *spec, struct err
 int convert_run(struct err *e);
 
 /* convert.c: run `kedge import` on the file @argv[2]. Errors do not name it. */
-int convert_start(const char **argv, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int convert_start(const char **argv, struct err *e);
 
 #endif

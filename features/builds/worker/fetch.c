@@ -103,7 +103,7 @@ static bool is_forbidden(const struct transfer *t, const struct endpoint *peer)
 }
 
 /* This check sees the address after name resolution. */
-static curl_socket_t open_socket_cb(void *ctx, curlsocktype purpose KEDGE_UNUSED, struct curl_sockaddr *to)
+static curl_socket_t open_socket_cb(void *ctx, curlsocktype, struct curl_sockaddr *to)
 {
 	struct transfer *t = ctx;
 	struct endpoint peer = endpoint_of(&to->addr);

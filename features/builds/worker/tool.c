@@ -69,7 +69,7 @@ static bool limit_calls(void)
 	return ok && seccomp_load(filter) == 0;
 }
 
-static _Noreturn void become(const char **argv, bool is_confined, const sigset_t *signals)
+[[noreturn]] static void become(const char **argv, bool is_confined, const sigset_t *signals)
 {
 	(void)setpgid(0, 0);
 	(void)sigprocmask(SIG_UNBLOCK, signals, NULL);
@@ -94,7 +94,7 @@ static int open_input(void)
 }
 
 /* kedged kills the worker. This process then ends the program's group. */
-static _Noreturn void supervise(const char **argv, bool is_confined, int out, pid_t worker)
+[[noreturn]] static void supervise(const char **argv, bool is_confined, int out, pid_t worker)
 {
 	siginfo_t info = {0};
 	sigset_t signals;

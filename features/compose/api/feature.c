@@ -58,7 +58,7 @@ static void member_free(struct stack_vm *m)
 /* Sorted by stack. @who may be NULL, and @only empty. */
 static struct stack_vms members_find(struct api *api, const struct principal *who, const char *only)
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
 	size_t n = store_vms_saying(api->store, STACK_LABEL, names, VMS_MAX);
 	struct stack_vms all = {xcalloc(n + 1, sizeof *all.v), 0};
 
@@ -271,8 +271,7 @@ static void pack_address(struct api *api, const char *stack, struct pack *p)
 	buf_free(&stored);
 }
 
-static int list_stacks(struct api *api, const struct msgpack_object *params, struct pack *out,
-		       struct err *e KEDGE_UNUSED)
+static int list_stacks(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *)
 {
 	char only[NAME_BYTES_MAX] = "";
 	struct stack_vms all, stack;

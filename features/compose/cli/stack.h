@@ -21,7 +21,7 @@ struct stack {
 	size_t n_vms;
 };
 
-int stack_open(const struct args *args, struct stack *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_open(const struct args *args, struct stack *ret, struct err *e);
 void stack_close(struct stack *s);
 const char *stack_vm(const struct stack *s, size_t i, char ret[NAME_BYTES_MAX]);
 int command_stack_ls(const struct args *args, struct err *e);
@@ -30,8 +30,8 @@ int command_stack_show(const struct args *args, struct err *e);
 /* ---- control.c ---- */
 
 /* Start the VMs that @chosen marks, in order, and wait until they are ready. */
-int stack_start(const struct args *args, const struct stack *s, const bool *chosen, struct err *e) KEDGE_MUST_CHECK;
-int stack_stop(const struct args *args, const struct stack *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_start(const struct args *args, const struct stack *s, const bool *chosen, struct err *e);
+[[nodiscard]] int stack_stop(const struct args *args, const struct stack *s, struct err *e);
 /* One line, or with --json an object with the stack's name and @key. */
 void stack_report(const struct args *args, const char *key, const char *text);
 int command_stack_start(const struct args *args, struct err *e);

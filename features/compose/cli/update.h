@@ -19,13 +19,13 @@ struct stack_update {
 };
 
 /* Before compose_convert(). A stack keeps its address, unless one is given. */
-int stack_update_begin(struct stack_update *u, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_update_begin(struct stack_update *u, struct err *e);
 /* After it: amend the documents and the notes, or refuse to take over what is not the stack's. */
-int stack_update_finish(struct stack_update *u, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_update_finish(struct stack_update *u, struct err *e);
 
 /* restart.c: keep the apply from starting services out of order. */
 void stack_hold_starts(struct stack_update *u);
 /* After the apply. Without --restart, it asks on a terminal, and otherwise only names the services. */
-int stack_restart(const struct stack_update *u, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stack_restart(const struct stack_update *u, struct err *e);
 
 #endif

@@ -22,13 +22,14 @@ struct container_files_bundle {
 extern const struct feature container_files_feature[];
 
 /* [any] bundle.c. Free the text of the zeroed @ret in any case. */
-int container_files_bundle(const struct vm_container *c, const struct msgpack_object *sources,
-			   struct container_files_bundle *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_files_bundle(const struct vm_container *c, const struct msgpack_object *sources,
+					 struct container_files_bundle *ret, struct err *e);
 
 /* [loop] images.c: the image with @bundle for a VM of @project, and its key. PROTO_E_NOT_YET: it is being written. */
-int container_files_find_image(struct api *api, const char *vm, const char *project,
-			       const struct container_files_bundle *bundle, char ret_image[NAME_BYTES_MAX],
-			       uint8_t ret_key[BUNDLE_KEY_BYTES], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_files_find_image(struct api *api, const char *vm, const char *project,
+					     const struct container_files_bundle *bundle,
+					     char ret_image[NAME_BYTES_MAX], uint8_t ret_key[BUNDLE_KEY_BYTES],
+					     struct err *e);
 
 /* [loop] complete.c */
 int container_files_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,

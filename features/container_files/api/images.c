@@ -64,7 +64,7 @@ static void added_cb(void *ctx, int status, const struct store_result *result)
 		(void)err_set(&state->error, result->code, "%s", result->text);
 }
 
-static void written_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void written_cb(uv_work_t *work, int)
 {
 	struct container_files_state *state = work->data;
 	const struct resource_key key = resource_key("vm", state->current->vm);

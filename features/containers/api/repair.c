@@ -221,7 +221,7 @@ int method_vm_repair(struct api *api, const struct msgpack_object *params, struc
 
 /* ---- abandoned repairs ---- */
 
-static void ended_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void ended_cb(void *, int, const struct store_result *)
 {
 }
 

@@ -46,7 +46,7 @@ uint64_t space_limit(struct store *store, const char *vm)
 
 /* ---- on the core loop ---- */
 
-static void response_cb(void *probe, const char *response, const char *reason KEDGE_UNUSED)
+static void response_cb(void *probe, const char *response, const char *)
 {
 	struct space_probe *p = probe;
 

@@ -23,38 +23,38 @@ struct container_volume {
 	bool is_encrypted;
 };
 
-int container_find_volume(const struct args *args, const char *vm, const char *disk, struct container_volume *ret,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_find_volume(const struct args *args, const char *vm, const char *disk,
+					struct container_volume *ret, struct err *e);
 
 /* ---- image.c ---- */
 
-int container_helper_path(char ret[PATH_MAX], struct err *e) KEDGE_MUST_CHECK;
-int container_resolve(const char *image, char *ret_digest, size_t size, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_helper_path(char ret[PATH_MAX], struct err *e);
+[[nodiscard]] int container_resolve(const char *image, char *ret_digest, size_t size, struct err *e);
 /* Set the kernel and the initial RAM disk. */
-int container_boot_files(struct vm_boot *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_boot_files(struct vm_boot *ret, struct err *e);
 /* The project of an upload without --project; "" if the cluster cannot tell. */
-int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e);
 /* The cluster's name for the image with @digest, or for NULL the empty data volume. Each project has its own. */
 void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX]);
 /* Add the image of @c, or for NULL the empty data volume, unless the cluster has it. With --dry-run, the size of a
  * missing one is 0. */
-int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size,
-			struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size,
+				      struct err *e);
 /* The volumes that the image declares. False: neither the cluster nor the registry can tell. */
 bool container_declared(const struct args *args, const struct vm_container *c, char ret[PATH_BYTES_MAX]);
 /* A file without a name, so that an interrupt leaves nothing behind. */
-int container_open_temporary(FILE **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_open_temporary(FILE **ret, struct err *e);
 /* Write to such a @file a data volume with the content of a directory or a tar file. */
-int container_write_data(const char *source, FILE *file, struct err *e) KEDGE_MUST_CHECK;
-int container_upload(const struct args *args, FILE *file, const char *image, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_write_data(const char *source, FILE *file, struct err *e);
+[[nodiscard]] int container_upload(const struct args *args, FILE *file, const char *image, struct err *e);
 /* Remove those images again, unless they @are_used. */
 void container_end_uploads(const struct args *args, bool are_used);
 
 /* ---- files.c ---- */
 
 /* Upload the sources in container.files if they have changed, list their disks, and remove them from @vm. */
-int container_send_files(const struct args *args, struct vm_spec *vm, struct container_disks *ret_present,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int container_send_files(const struct args *args, struct vm_spec *vm, struct container_disks *ret_present,
+				       struct err *e);
 
 struct container_abilities {
 	struct err error; /* why the others are unknown */
@@ -77,11 +77,11 @@ struct bundle_source {
 };
 
 /* @ret is a zeroed member of an allocated array, which bundle_free() frees whatever is returned. */
-int bundle_list(const struct container_file *file, struct bundle_source *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bundle_list(const struct container_file *file, struct bundle_source *ret, struct err *e);
 void bundle_free(struct bundle_source *sources, size_t n);
 /* It ignores times, which differ between checkouts. */
 void bundle_digest(const struct bundle_source *sources, size_t n, char ret[DIGEST_BYTES_MAX]);
-int bundle_write(struct bundle_source *sources, size_t n, const uint8_t key[BUNDLE_KEY_BYTES], FILE *file,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int bundle_write(struct bundle_source *sources, size_t n, const uint8_t key[BUNDLE_KEY_BYTES], FILE *file,
+			       struct err *e);
 
 #endif

@@ -38,6 +38,6 @@ json_t *session_close(const json_t *arguments);
 /* ---- command.c ---- */
 
 /* In a new process with the session's standard streams. @terminal is its path in the container, or empty. */
-_Noreturn void command_execute(const struct service *service, const json_t *arguments, const char *terminal);
+[[noreturn]] void command_execute(const struct service *service, const json_t *arguments, const char *terminal);
 
 #endif

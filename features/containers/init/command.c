@@ -22,7 +22,7 @@ static const char *string_at(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
-static _Noreturn void give_up(int status, const char *what, const char *name)
+[[noreturn]] static void give_up(int status, const char *what, const char *name)
 {
 	(void)dprintf(STDERR_FILENO, "cannot %s '%s': %s\n", what, name, strerror(errno));
 	_exit(status);
@@ -69,7 +69,7 @@ static bool copy(int from, int to)
 	return n == 0;
 }
 
-static _Noreturn void read_file(const char *path, bool is_probe)
+[[noreturn]] static void read_file(const char *path, bool is_probe)
 {
 	int fd = open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC | (is_probe ? O_NONBLOCK : 0));
 
@@ -79,7 +79,7 @@ static _Noreturn void read_file(const char *path, bool is_probe)
 }
 
 /* A finished copy survives a failover. */
-static _Noreturn void write_file(const char *path, mode_t mode)
+[[noreturn]] static void write_file(const char *path, mode_t mode)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOCTTY | O_CLOEXEC, mode & 0777);
 
@@ -91,7 +91,7 @@ static _Noreturn void write_file(const char *path, mode_t mode)
 }
 
 /* With @service, the words follow its entry point. */
-static _Noreturn void run(const json_t *words, const struct service *service)
+[[noreturn]] static void run(const json_t *words, const struct service *service)
 {
 	const char **argv = xcalloc(json_array_size(words) + 1, sizeof *argv);
 	const char *program;

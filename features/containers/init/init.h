@@ -59,7 +59,7 @@ extern size_t n_services;
 
 void say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Adds the text of errno, unless that is 0. */
-_Noreturn void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[noreturn]] void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Logs each kill for lack of memory. Returns whether one was recent. */
 bool watch_memory(void);
 /* A new string. */

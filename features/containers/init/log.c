@@ -39,7 +39,7 @@ static void print_line(const char *name, const char *line, size_t n)
 	(void)!write(STDERR_FILENO, all, length + n + 1);
 }
 
-static _Noreturn void relay(const char *name)
+[[noreturn]] static void relay(const char *name)
 {
 	struct pollfd in = {STDIN_FILENO, POLLIN, 0};
 	char held[LINE_BYTES];

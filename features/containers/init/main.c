@@ -38,7 +38,7 @@ void say(const char *format, ...)
 	(void)dprintf(STDERR_FILENO, NAME "%s\n", line);
 }
 
-static _Noreturn void power_off(void)
+[[noreturn]] static void power_off(void)
 {
 	disks_thaw();
 	(void)kill(-1, SIGKILL);

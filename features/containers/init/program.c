@@ -35,7 +35,7 @@ struct account {
 	size_t n_groups;
 };
 
-static _Noreturn void give_up(const char *what, const char *name)
+[[noreturn]] static void give_up(const char *what, const char *name)
 {
 	say("cannot %s '%s'%s%s", what, name, errno ? ": " : "", errno ? strerror(errno) : "");
 	_exit(EXIT_NOT_RUN);
@@ -222,7 +222,7 @@ static void become_init(void)
 	}
 }
 
-static _Noreturn void execute(const struct service *s, char **argv, int output, bool has_init)
+[[noreturn]] static void execute(const struct service *s, char **argv, int output, bool has_init)
 {
 	enter_system(s);
 	open_streams(output);

@@ -145,7 +145,7 @@ static uint16_t checksum(const struct iphdr *ip)
 }
 
 /* In a process of its own, whose exit closes the sockets. */
-static _Noreturn void respond(int device, struct packet *p, size_t size)
+[[noreturn]] static void respond(int device, struct packet *p, size_t size)
 {
 	size_t length = resolve(p->dns, size - HEADER_BYTES);
 	uint32_t client = p->ip.saddr;
@@ -169,7 +169,7 @@ static bool is_query(const struct packet *p, size_t size)
 	       p->udp.dest == htons(DNS_PORT);
 }
 
-static _Noreturn void serve(int device)
+[[noreturn]] static void serve(int device)
 {
 	struct packet p;
 	size_t running = 0;

@@ -24,7 +24,7 @@ static int check(struct archive *a, la_ssize_t rc)
 }
 
 /* Some builders end a layer with the last byte of its last file. */
-static la_ssize_t read_cb(struct archive *tar KEDGE_UNUSED, void *ctx, const void **ret)
+static la_ssize_t read_cb(struct archive *, void *ctx, const void **ret)
 {
 	struct input *in = ctx;
 	int n = in->has_ended ? 0 : check(in->raw, archive_read_data(in->raw, in->chunk, sizeof in->chunk));

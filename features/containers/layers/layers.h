@@ -39,7 +39,7 @@ struct tree {
 };
 
 /* main.c */
-_Noreturn void layers_fail(const char *what, const char *why);
+[[noreturn]] void layers_fail(const char *what, const char *why);
 
 /* ---- tree.c ---- */
 

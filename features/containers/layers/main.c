@@ -8,7 +8,7 @@
 
 #define SPOOL "layers.spool"
 
-_Noreturn void layers_fail(const char *what, const char *why)
+[[noreturn]] void layers_fail(const char *what, const char *why)
 {
 	char line[512];
 

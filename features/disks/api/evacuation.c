@@ -8,7 +8,7 @@
 #define RETRY_EVERY (600 * USEC_PER_SEC) /* of migrations that have failed */
 
 /* A refusal leaves the VM where it is, and the alert says what to do. */
-static void asked_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
+static void asked_cb(void *ctx, const struct reply *)
 {
 	((struct disks *)ctx)->evacuation.is_asking = false;
 }

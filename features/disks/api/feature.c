@@ -46,8 +46,7 @@ const struct msgpack_object *disks_report(struct api *api, node_id_t node)
 	return r->received && clock_boottime() - r->received < REPORT_AGE_MAX ? r->parsed.root : NULL;
 }
 
-static int method_show(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		       struct err *e)
+static int method_show(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
 {
 	const struct msgpack_object *report = disks_report(api, api->self);
 
@@ -59,8 +58,7 @@ static int method_show(struct api *api, const struct msgpack_object *params KEDG
 	return 0;
 }
 
-static int method_clear(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			struct err *e KEDGE_UNUSED)
+static int method_clear(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	struct disks *d = disks_of(api);
 
@@ -71,8 +69,7 @@ static int method_clear(struct api *api, const struct msgpack_object *params KED
 	return 0;
 }
 
-static int method_try_clear(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			    struct err *e KEDGE_UNUSED)
+static int method_try_clear(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	struct buf effects = {0};
 
@@ -104,7 +101,7 @@ static const struct method methods[] = {
 	{0},
 };
 
-static void proposed_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *, int, const struct store_result *)
 {
 	/* the next step plans from the applied state */
 }

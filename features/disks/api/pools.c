@@ -137,7 +137,7 @@ static int answer(struct api *api, const char *name, struct pack *out, struct er
 	return 0;
 }
 
-int pools_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out, struct err *e)
+int pools_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
 {
 	return answer(api, NULL, out, e);
 }

@@ -179,7 +179,7 @@ static void track_pools(struct api *api, struct error_counts *errors)
 	error_counts_track(errors, pools, n);
 }
 
-static void probe_done(uv_work_t *work, int status KEDGE_UNUSED)
+static void probe_done(uv_work_t *work, int)
 {
 	struct probe *p = work->data;
 	struct disks *d = disks_of(p->api);

@@ -11,7 +11,7 @@ extern const struct kind_ops download_policy_ops;
 
 /* The limits for a download that begins now. The policy of the request @places, which may be NULL, takes precedence.
  * PROTO_E_NOT_YET: the window is closed. */
-int downloads_pace(struct api *api, const struct apply_places *places, struct worker_pace *ret,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int downloads_pace(struct api *api, const struct apply_places *places, struct worker_pace *ret,
+				 struct err *e);
 
 #endif

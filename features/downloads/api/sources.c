@@ -262,7 +262,7 @@ static const struct kind_ops source_ops = {.kind = &image_source_kind,
 
 /* ---- the controller ---- */
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct downloads_state *)ctx)->is_proposing = false;
 }

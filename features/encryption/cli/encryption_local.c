@@ -169,4 +169,4 @@ int command_encryption_unlock(const struct args *args, struct err *e)
 	return rc;
 }
 
-_Static_assert(RECOVERY_PUBLIC_TEXT_BYTES <= CLI_RECOVERY_KEY_BYTES, "kedge join passes the whole key");
+static_assert(RECOVERY_PUBLIC_TEXT_BYTES <= CLI_RECOVERY_KEY_BYTES, "kedge join passes the whole key");

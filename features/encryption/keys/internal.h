@@ -17,11 +17,11 @@ struct task {
 };
 
 /* Each performs the request's operation. */
-int azure_run(struct task *t, struct err *e) KEDGE_MUST_CHECK;
-int pkcs11_run(struct task *t, struct err *e) KEDGE_MUST_CHECK;
-int tang_run(struct task *t, struct err *e) KEDGE_MUST_CHECK;
-int tpm2_run(struct task *t, struct err *e) KEDGE_MUST_CHECK;
-int vault_run(struct task *t, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int azure_run(struct task *t, struct err *e);
+[[nodiscard]] int pkcs11_run(struct task *t, struct err *e);
+[[nodiscard]] int tang_run(struct task *t, struct err *e);
+[[nodiscard]] int tpm2_run(struct task *t, struct err *e);
+[[nodiscard]] int vault_run(struct task *t, struct err *e);
 
 /* ---- http.c ---- */
 
@@ -41,7 +41,7 @@ void http_set_path(const struct task *t, struct http_request *r, const char *fmt
 
 /* Succeeds with any status. @ret is NULL if the response is not JSON. Redirects are not followed, because they would
  * carry credentials to another server. */
-int http_send(const struct task *t, struct http_request *r, json_t **ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int http_send(const struct task *t, struct http_request *r, json_t **ret, struct err *e);
 
 /* The error for a status other than 2xx. @reason is the server's explanation, or NULL. */
 int http_error(const struct task *t, long status, const char *reason, struct err *e);

@@ -44,27 +44,27 @@ struct keys_options {
 
 /* [loop] The provider @name with the credential of the node called @node. -ENOENT: it does not exist. -EINVAL: the
  * node has no role, or the secret is empty or too long. */
-int keys_provider_load(struct store *store, const char *name, const char *node, struct keys_provider *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int keys_provider_load(struct store *store, const char *name, const char *node, struct keys_provider *ret,
+				     struct err *e);
 
 /* [worker] Wrap @share with the provider's current key, and append a blob to @ret. The blob contains the settings and,
  * unencrypted, the credential. */
-int keys_wrap(const struct keys_provider *p, const uint8_t share[KEYS_SHARE_BYTES], const struct keys_options *o,
-	      struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int keys_wrap(const struct keys_provider *p, const uint8_t share[KEYS_SHARE_BYTES],
+			    const struct keys_options *o, struct buf *ret, struct err *e);
 
 /* [worker] Needs neither the store nor the provider's definition. */
-int keys_unwrap(const uint8_t *blob, size_t n, const struct keys_options *o, uint8_t ret[KEYS_SHARE_BYTES],
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int keys_unwrap(const uint8_t *blob, size_t n, const struct keys_options *o,
+			      uint8_t ret[KEYS_SHARE_BYTES], struct err *e);
 
 /* [worker] Wrap and unwrap a random share, or only log in if the provider has no key. */
-int keys_test(const struct keys_provider *p, const struct keys_options *o, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int keys_test(const struct keys_provider *p, const struct keys_options *o, struct err *e);
 
 /* [worker] Append the value that @from names in Vault's KV engine, and a zero byte, to @ret. */
-int keys_fetch(const struct keys_provider *p, const struct secret_vault *from, const struct keys_options *o,
-	       struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int keys_fetch(const struct keys_provider *p, const struct secret_vault *from,
+			     const struct keys_options *o, struct buf *ret, struct err *e);
 
 /* [any] The provider that @blob was wrapped with. -EINVAL: the blob is damaged. */
-int keys_blob_provider(const uint8_t *blob, size_t n, struct keys_provider *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int keys_blob_provider(const uint8_t *blob, size_t n, struct keys_provider *ret);
 
 /* [any] Whether @blob has the settings and the credential of @p. If not, wrap the share again. */
 bool keys_blob_is_current(const uint8_t *blob, size_t n, const struct keys_provider *p);

@@ -16,7 +16,7 @@
 
 #define CA_BYTES_MAX (1u << 20)
 
-static int join_tpm_group(const struct passwd *user KEDGE_UNUSED)
+static int join_tpm_group(const struct passwd *)
 {
 	const struct group *tss = getgrnam("tss");
 

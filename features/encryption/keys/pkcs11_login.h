@@ -9,8 +9,8 @@
 #include <p11-kit/uri.h>
 
 /* Open a session with the one token that matches @uri. The PIN is sent at most once. */
-int pkcs11_log_in(CK_FUNCTION_LIST *module, const P11KitUri *uri, char *pin, CK_SESSION_HANDLE *ret,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int pkcs11_log_in(CK_FUNCTION_LIST *module, const P11KitUri *uri, char *pin, CK_SESSION_HANDLE *ret,
+				struct err *e);
 
 /* The error for @rv, which is not CKR_OK. */
 int pkcs11_failure(const char *step, CK_RV rv, struct err *e);

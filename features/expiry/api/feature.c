@@ -103,8 +103,7 @@ static usec_t read_end(struct api *api, const struct resource_key *key)
 	return end;
 }
 
-static void changed_cb(void *ctx, const struct resource_key *key, const struct store_resource *row,
-		       struct message_bin spec KEDGE_UNUSED)
+static void changed_cb(void *ctx, const struct resource_key *key, const struct store_resource *row, struct message_bin)
 {
 	struct expiry *x = ctx;
 

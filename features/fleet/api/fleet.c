@@ -279,7 +279,7 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 void fleet_accept(struct api *api, int fd, const uint8_t *hello, size_t n)
 {
 	if (fleet_state(api)->fleet && fleet_state(api)->fleet->hub.process.is_running && n <= FLEET_HELLO_BYTES_MAX)
-		(void)!fdpass_send(fleet_state(api)->fleet->hub.process.sockets, hello, n, fd); /* the site retries */
+		(void)fdpass_send(fleet_state(api)->fleet->hub.process.sockets, hello, n, fd); /* the site retries */
 }
 
 void fleet_free(struct api *api)

@@ -82,7 +82,7 @@ static void read_cb(uv_work_t *work)
 		(void)close(fd);
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct reader *r = work->data;
 

@@ -101,7 +101,7 @@ static int compare_newest_first(const void *a, const void *b)
 /* Newest first. The caller frees the result. */
 static struct tally *load_all(struct api *api, size_t *ret_n)
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(FLEET_REVOCATIONS_MAX, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(FLEET_REVOCATIONS_MAX, sizeof *names);
 	size_t n = store_resource_names(api->store, fleet_revocation_kind, "", names, FLEET_REVOCATIONS_MAX);
 	struct tally *all = xcalloc(n + 1, sizeof *all);
 	struct fleet_revocation r;

@@ -34,7 +34,7 @@ static void warn_of_document(const char *rollout, const struct msgpack_object *d
 				rollout, f->name, k->article);
 }
 
-int rollout_warn(const struct args *args KEDGE_UNUSED, void *spec, struct err *e KEDGE_UNUSED)
+int rollout_warn(const struct args *, void *spec, struct err *)
 {
 	const struct fleet_rollout_spec *r = spec;
 	const struct msgpack_object *doc;

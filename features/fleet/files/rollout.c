@@ -14,7 +14,7 @@
 
 #define CLOUD_CONFIG "#cloud-config"
 
-_Static_assert(sizeof(struct fleet_rollout_spec) <= sizeof((struct document *)0)->spec, "a document holds a rollout");
+static_assert(sizeof(struct fleet_rollout_spec) <= sizeof((struct document *)0)->spec, "a document holds a rollout");
 
 struct renderer {
 	const struct msgpack_object *values;

@@ -25,6 +25,6 @@ struct seed_file {
 };
 
 /* [any] Parse @text of the file called @file. -EINVAL, and @e has the position and the reason. */
-int seed_file_read(const char *file, const struct buf *text, struct seed_file *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int seed_file_read(const char *file, const struct buf *text, struct seed_file *ret, struct err *e);
 
 #endif

@@ -37,7 +37,7 @@ struct source_plan {
 };
 
 /* Plan until @until. METHOD_GOES_ON: call it again, after source_plan_reset() if the store has changed. */
-int source_plan_step(struct source_plan *plan, usec_t until, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int source_plan_step(struct source_plan *plan, usec_t until, struct err *e);
 /* Reduce a change that is too large for one entry to some of its fleet sites. False: that cannot make it fit. */
 bool source_plan_split(struct source_plan *plan);
 /* Pack a finished plan, or its @error, as a map. */

@@ -101,7 +101,7 @@ static void propose(struct check *k, const struct change *c,
 
 /* ---- reporting ---- */
 
-static void reported_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void reported_cb(void *ctx, int, const struct store_result *)
 {
 	((struct check *)ctx)->phase = CHECK_DONE;
 }
@@ -351,7 +351,7 @@ static void take_head(struct check *k)
 		fall_back(k);
 }
 
-static void fetched_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void fetched_cb(uv_work_t *work, int)
 {
 	struct check *k = work->data;
 

@@ -21,7 +21,7 @@ static int request_sync(const struct args *args, struct rpc_answer *ret, struct 
 			ret, e);
 }
 
-static int look_at_check(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_at_check(struct follow *f, struct err *)
 {
 	const struct msgpack_object *status = unpack_key(f->result, "status");
 	char state[NAME_BYTES_MAX];

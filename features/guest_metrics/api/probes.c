@@ -19,7 +19,7 @@ static void send_next(struct probe *p)
 		p->state = PROBE_DONE;
 }
 
-static void response_cb(void *ctx, const char *response, const char *reason KEDGE_UNUSED)
+static void response_cb(void *ctx, const char *response, const char *)
 {
 	struct probe *p = ctx;
 

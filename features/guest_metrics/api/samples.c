@@ -53,7 +53,7 @@ const struct guest_sample *guest_metrics_sample(struct api *api, const struct st
 	return s && clock_boottime() < s->sampled + SAMPLE_AGE_MAX ? s->sample : NULL;
 }
 
-void samples_frame(struct api *api, node_id_t from KEDGE_UNUSED, const uint8_t *p, size_t n)
+void samples_frame(struct api *api, node_id_t, const uint8_t *p, size_t n)
 {
 	struct peer_guest_sample message;
 	struct unpack u = {0};

@@ -47,7 +47,7 @@ static void read_cb(uv_work_t *work)
 	c->is_complete = n == 0 && c->response.len > 0;
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct call *c = work->data;
 	struct buf result = {0};
@@ -191,7 +191,7 @@ static void pack_checks(const json_t *checks, struct pack *p)
 }
 
 /* "running", "none", or a line with the time at which `kedge selftest --json` ended, and then its output. */
-static int conclude_selftest(const struct buf *response, struct buf *ret, struct err *e KEDGE_UNUSED)
+static int conclude_selftest(const struct buf *response, struct buf *ret, struct err *)
 {
 	char *text = xcalloc(1, response->len + 1), *output, finished[32];
 	struct pack p = {.out = ret};

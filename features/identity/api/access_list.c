@@ -118,7 +118,7 @@ static void pack_token(struct api *api, const void *spec, struct pack *p)
 					    .last_used = token_last_use(api, token)});
 }
 
-static void pack_grant(struct api *api KEDGE_UNUSED, const void *spec, struct pack *p)
+static void pack_grant(struct api *, const void *spec, struct pack *p)
 {
 	const struct role_grant_spec *g = spec;
 	char subject[SUBJECT_BYTES];
@@ -129,7 +129,7 @@ static void pack_grant(struct api *api KEDGE_UNUSED, const void *spec, struct pa
 		 role_grant_expiry(g));
 }
 
-static void pack_rules(struct api *api KEDGE_UNUSED, const void *spec, struct pack *p)
+static void pack_rules(struct api *, const void *spec, struct pack *p)
 {
 	const struct identity_provider_spec *provider = spec;
 	char subject[SUBJECT_BYTES];
@@ -147,7 +147,7 @@ static void pack_rules(struct api *api KEDGE_UNUSED, const void *spec, struct pa
 static void pack_each(struct api *api, const struct kind_ops *ops,
 		      void (*pack)(struct api *api, const void *spec, struct pack *p), struct pack *p)
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(ops->limit, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(ops->limit, sizeof *names);
 	size_t n = store_resource_names(api->store, ops->kind->name, "", names, ops->limit);
 	void *spec = xcalloc(1, ops->kind->size);
 
@@ -225,8 +225,7 @@ static void pack_present(struct api *api, struct pack *out)
 	free(all);
 }
 
-int method_access_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		       struct err *e KEDGE_UNUSED)
+int method_access_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	pack_map(out);
 	pack_key(out, "access");

@@ -40,7 +40,7 @@ void accounts_free(struct api *api);
 
 int method_user_attempt(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_user_unlock(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
-int accounts_unlock(struct api *api, struct resource_key key, struct change *c, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int accounts_unlock(struct api *api, struct resource_key key, struct change *c, struct err *e);
 extern const struct param params_user_unlock[];
 
 /* For kind_ops.accompany. */

@@ -21,7 +21,7 @@
 #define AVOID_TIME     (60 * USEC_PER_SEC) /* a controller that failed is tried last */
 #define ALERT_FAILURES 2
 #define NAMES_KNOWN    1024
-#define REFUSAL        "wrong user name or password, or the account is disabled, locked or expired, or in Protected Users"
+#define REFUSAL "wrong user name or password, or the account is disabled, locked or expired, or in Protected Users"
 
 struct controller {
 	unsigned failures; /* in a row */
@@ -399,7 +399,7 @@ bool directory_login(struct api *api, const struct msgpack_object *params, const
 
 /* ---- health ---- */
 
-static void probed_cb(void *ctx, const struct buf *output KEDGE_UNUSED, const struct err *error)
+static void probed_cb(void *ctx, const struct buf *, const struct err *error)
 {
 	struct query *q = ctx;
 

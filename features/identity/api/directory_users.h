@@ -11,8 +11,8 @@ bool directory_users_need_code(struct api *api);
 
 /* For every request. PROTO_E_DENIED, with the field totp: @id needs a second factor, and has not shown its present
  * one. */
-int directory_users_admit(struct api *api, const struct identity_provider *p, const struct identity *id,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int directory_users_admit(struct api *api, const struct identity_provider *p, const struct identity *id,
+					struct err *e);
 
 /* @id is NULL if the login has failed; then @detail is for the audit trail. */
 typedef void (*directory_users_done)(void *ctx, const struct identity *id, const struct err *e, const char *detail);

@@ -12,8 +12,8 @@ struct trouble_list;
 
 /* The rights of @id in a request from the IP address @source, by the current rules. Call it for every request.
  * PROTO_E_DENIED: it has none, and @e explains why. */
-int identity_principal(struct api *api, const struct identity *id, const char *source, struct principal *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int identity_principal(struct api *api, const struct identity *id, const char *source,
+				     struct principal *ret, struct err *e);
 
 /* Append @id as the cluster state may store it. */
 void identity_encode(struct api *api, const struct identity *id, struct buf *ret);
@@ -26,8 +26,8 @@ const struct identity_provider *providers_find(struct api *api, const char *name
 const struct identity_provider *providers_at(struct api *api, size_t i);
 
 /* identity_run() for a login; it is cancelled when kedged stops. PROTO_E_UNREACHABLE: too many are in progress. */
-int providers_run(struct api *api, const char *kind, struct buf *input, identity_run_done done, void *ctx,
-		  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int providers_run(struct api *api, const char *kind, struct buf *input, identity_run_done done, void *ctx,
+				struct err *e);
 
 /* The status of an existing OpenID Connect provider, inside a map. */
 void providers_pack_oidc_status(struct api *api, const char *name, struct pack *out);

@@ -60,7 +60,7 @@ static void save_work(uv_work_t *work)
 		s->error.code = file_replace(s->path, s->content.data, s->content.len, 0600, &s->error);
 }
 
-static void saved_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void saved_cb(uv_work_t *work, int)
 {
 	struct save *s = work->data;
 

@@ -109,7 +109,7 @@ int method_session_touch(struct api *api, const struct msgpack_object *params, s
 	return 0;
 }
 
-void method_user_activity(struct api *api KEDGE_UNUSED, struct request *r)
+void method_user_activity(struct api *, struct request *r)
 {
 	ctl_answer(r, 0, "", NULL);
 }

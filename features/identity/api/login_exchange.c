@@ -117,7 +117,7 @@ static void sign_work(uv_work_t *work)
 		x->error.code = PROTO_E_INVALID;
 }
 
-static void signed_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void signed_cb(uv_work_t *work, int)
 {
 	struct exchange *x = work->data;
 	char expires[USER_TIME_BYTES];

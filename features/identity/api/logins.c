@@ -84,7 +84,7 @@ static int compare_newest_first(const void *a, const void *b)
 /* Newest first. The caller frees the result. */
 static struct row *load_rows(struct api *api, size_t *ret_n)
 {
-	char(*ids)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX, sizeof *ids);
+	char (*ids)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX, sizeof *ids);
 	size_t n = store_resource_names(api->store, LOGIN_KIND, "", ids, LOGINS_MAX);
 	struct row *rows = xcalloc(n + 1, sizeof *rows);
 
@@ -217,7 +217,7 @@ enum login_admission logins_admit(struct api *api, struct net_conn *conn, const 
 	if (e.code == PROTO_E_DENIED)
 		audit_refusal(api, conn, e.text);
 	ctl_pack_error(&response, 1, e.code, e.text);
-	(void)!net_conn_send(conn, response.data, response.len); /* the close follows in any case */
+	(void)net_conn_send(conn, response.data, response.len); /* the close follows in any case */
 	net_conn_close(conn);
 	buf_free(&response);
 	return LOGIN_REFUSED;
@@ -334,8 +334,7 @@ static void pack_time(struct pack *p, const char *key, usec_t time)
 	pack_kv_str(p, key, text);
 }
 
-int method_login_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		      struct err *e KEDGE_UNUSED)
+int method_login_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	size_t n;
 	struct row *rows = load_rows(api, &n);
@@ -379,7 +378,7 @@ static void ended_cb(void *ctx, const struct reply *reply)
 	ctl_answer(r, code, reply->error.text, NULL);
 }
 
-void method_login_end(struct api *api KEDGE_UNUSED, struct request *r)
+void method_login_end(struct api *, struct request *r)
 {
 	char id[LOGIN_ID_BYTES];
 

@@ -18,8 +18,8 @@ struct auth_session;
 
 /* The caller of the login certificate @certificate at the IP address @source. PROTO_E_DENIED: the login has ended or
  * gives no rights. PROTO_E_NO_LEADER: this node has not applied it yet. */
-int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
-			struct principal *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
+				      struct principal *ret, struct err *e);
 
 /* The same for the @n bytes of @request on @conn. */
 enum login_admission logins_admit(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,

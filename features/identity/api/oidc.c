@@ -17,7 +17,7 @@
 #define CALLS_MAX        4 /* a provider that hangs must leave workers for other logins */
 #define SECRET_BYTES_MAX 4096
 
-_Static_assert(OIDC_TEXT_BYTES_MAX == IDENTITY_TEXT_BYTES_MAX, "settings are copied whole");
+static_assert(OIDC_TEXT_BYTES_MAX == IDENTITY_TEXT_BYTES_MAX, "settings are copied whole");
 
 struct call {
 	struct provider *provider;

@@ -28,12 +28,12 @@ typedef void (*oidc_done)(void *ctx, const struct oidc_result *result);
 
 /* @done is called once, later, unless this fails. The caller applies the login limits. PROTO_E_DENIED: no such provider
  * is enabled. PROTO_E_UNREACHABLE: the node is busy. */
-int oidc_call(struct api *api, const char *provider, const struct oidc_request *request, oidc_done done, void *ctx,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int oidc_call(struct api *api, const char *provider, const struct oidc_request *request, oidc_done done,
+			    void *ctx, struct err *e);
 
 /* The same for an ID token that a client has obtained itself. Its nonce, if any, must be that of oidc_node_nonce(). */
-int oidc_verify_presented(struct api *api, const char *provider, const char *id_token, oidc_done done, void *ctx,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int oidc_verify_presented(struct api *api, const char *provider, const char *id_token, oidc_done done,
+					void *ctx, struct err *e);
 
 /* A nonce that limits an ID token to this node. It is not secret. */
 void oidc_node_nonce(const struct api *api, char ret[DIGEST_BYTES_MAX]);
@@ -47,11 +47,11 @@ void oidc_login(struct api *api, const struct msgpack_object *params, const char
 /* The steps before a login, which pack their result into an open map: {providers}, and {url, ticket} for
  * {provider, redirect_uri, reauthenticate}. */
 void oidc_list_providers(struct api *api, struct pack *out);
-int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is_loopback, struct pack *out,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is_loopback,
+				 struct pack *out, struct err *e);
 
 /* Like oidc_call(), for {ticket, state, authorization_code, iss}. */
-int oidc_redeem(struct api *api, const struct msgpack_object *params, oidc_done done, void *ctx,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int oidc_redeem(struct api *api, const struct msgpack_object *params, oidc_done done, void *ctx,
+			      struct err *e);
 
 #endif

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-_Static_assert((PASSWORD_HISTORY_MAX - 1) * PASSWORD_HASH_BYTES_MAX <= USER_HISTORY_BYTES_MAX, "the hashes must fit");
+static_assert((PASSWORD_HISTORY_MAX - 1) * PASSWORD_HASH_BYTES_MAX <= USER_HISTORY_BYTES_MAX, "the hashes must fit");
 
 const char *password_rule(const struct login_policy_spec *policy, char ret[PASSWORD_RULE_BYTES])
 {

@@ -47,7 +47,7 @@ struct revocation {
 
 struct presence *people_present(struct api *api, size_t *ret_n)
 {
-	char(*rows)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX + AUTH_SESSIONS_MAX, sizeof *rows);
+	char (*rows)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX + AUTH_SESSIONS_MAX, sizeof *rows);
 	size_t n_logins = store_resource_names(api->store, LOGIN_KIND, "", rows, LOGINS_MAX), n = 0;
 	size_t n_rows =
 		n_logins + store_resource_names(api->store, SESSION_KIND, "", rows + n_logins, AUTH_SESSIONS_MAX);
@@ -108,7 +108,7 @@ static void delete_row(struct change *c, const char *kind, const char *name)
 
 static void delete_old_revocations(struct api *api, struct change *c)
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(REVOCATIONS_MAX, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(REVOCATIONS_MAX, sizeof *names);
 	size_t n = store_resource_names(api->store, REVOCATION_KIND, "", names, REVOCATIONS_MAX);
 
 	for (size_t i = 0; i < n; i++) {
@@ -173,7 +173,7 @@ static int revoke_id(struct revocation *r, const char *id, struct err *e)
 
 static void end_tokens(struct revocation *r)
 {
-	char(*names)[NAME_BYTES_MAX] = xcalloc(USER_TOKENS_MAX, sizeof *names);
+	char (*names)[NAME_BYTES_MAX] = xcalloc(USER_TOKENS_MAX, sizeof *names);
 	size_t n = store_resource_names(r->api->store, user_token_kind.name, "", names, USER_TOKENS_MAX);
 	struct user_token_spec token;
 

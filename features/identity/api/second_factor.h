@@ -48,8 +48,8 @@ int method_user_spend_totp(struct api *api, const struct msgpack_object *params,
 /* ---- totp_methods.c ---- */
 
 /* Pack a new key for the `user` in @params into an open map, for a client at @from that has no session yet. */
-int second_factor_offer(struct api *api, const struct msgpack_object *params, const char *from, struct pack *p,
-			struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int second_factor_offer(struct api *api, const struct msgpack_object *params, const char *from,
+				      struct pack *p, struct err *e);
 void method_user_new_totp(struct api *api, struct request *r);
 int method_dry_run_reset_totp(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 extern const struct param params_user_new_totp[];

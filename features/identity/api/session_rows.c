@@ -13,7 +13,7 @@
 
 #define STATUS_BYTES 64 /* of a row, at most */
 
-_Static_assert(sizeof(enum net_role) == sizeof(uint32_t), "roles are stored as U32");
+static_assert(sizeof(enum net_role) == sizeof(uint32_t), "roles are stored as U32");
 
 #define F(kind, field) MESSAGE_FIELD(struct auth_session, kind, field)
 static const struct message_field fields[] = {
@@ -142,8 +142,7 @@ int method_session_add(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-int method_session_delete(struct api *api, const struct msgpack_object *params, struct change *c,
-			  struct err *e KEDGE_UNUSED)
+int method_session_delete(struct api *api, const struct msgpack_object *params, struct change *c, struct err *)
 {
 	const struct msgpack_object *ids = unpack_key(params, "ids");
 	struct command_resource_delete body = {.key = {.kind = SESSION_KIND}};

@@ -20,8 +20,8 @@ void shared_sessions_enable(struct api *api, bool is_enabled);
 void shared_sessions_add(struct api *api, struct auth_session s, usec_t lifetime, shared_sessions_done done, void *ctx);
 
 /* As session_row_load(). PROTO_E_NO_LEADER: this node cannot tell yet. PROTO_E_DENIED: unknown, ended or expired. */
-int shared_sessions_find(struct api *api, const char *secret, struct auth_session *ret,
-			 struct identity *room) KEDGE_MUST_CHECK;
+[[nodiscard]] int shared_sessions_find(struct api *api, const char *secret, struct auth_session *ret,
+				       struct identity *room);
 
 /* A session that was found ends on this node at once, and on the others as soon as there is a quorum. */
 void shared_sessions_end(struct api *api, const char *secret, shared_sessions_done done, void *ctx);

@@ -70,7 +70,7 @@ static bool is_worth_recording(struct api *api, const struct user_token_spec *to
 	return token->renew && (now >= t->used + DAY || now >= t->used + token->renew / RENEWALS_MIN);
 }
 
-static void recorded_cb(void *api, const struct reply *reply KEDGE_UNUSED)
+static void recorded_cb(void *api, const struct reply *)
 {
 	identity_state(api)->n_token_reports--;
 }

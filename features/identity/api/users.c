@@ -328,7 +328,7 @@ static void respond(struct waiting *w, struct pack *p)
 	free(w);
 }
 
-static void ended_cb(void *ctx, const char *secret KEDGE_UNUSED)
+static void ended_cb(void *ctx, const char *)
 {
 	struct buf response = {0};
 	struct pack p = {.out = &response};

@@ -30,8 +30,8 @@ struct users_use {
 
 /* The caller of a bearer token or a session at the IP address @from. PROTO_E_DENIED: unknown, expired or revoked.
  * PROTO_E_NO_LEADER: this node has not received the session yet. */
-int users_authenticate(struct api *api, const char *secret, const char *from, struct users_use *use,
-		       struct principal *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int users_authenticate(struct api *api, const char *secret, const char *from, struct users_use *use,
+				     struct principal *ret, struct err *e);
 
 /* Exchange {user, password, totp} or {code} for {session, user, role, expires}. @from is the client's IP address.
  * @done receives a msgpack-rpc response with ID 0, exactly once and possibly before this function returns.
@@ -40,7 +40,7 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 
 /* Charge an attempt to the login limits before it is checked, and refund it unless it was wrong. @user is NULL if it is
  * not known in advance. PROTO_E_TOO_MANY: rate-limited. */
-int users_charge(struct api *api, const char *from, const char *user, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int users_charge(struct api *api, const char *from, const char *user, struct err *e);
 void users_refund(struct api *api, const char *from, const char *user);
 
 /* Complete a login that an identity provider has confirmed: respond like users_login(), with a session or with the
@@ -112,7 +112,7 @@ void users_issue_code(struct api *api, const char *user, const char *hash, const
 bool users_begin_hash(struct api *api);
 void users_end_hash(struct api *api);
 /* users_charge() and users_begin_hash() in one step. */
-int users_charge_hash(struct api *api, const char *from, const char *user, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int users_charge_hash(struct api *api, const char *from, const char *user, struct err *e);
 /* Bind @s to the stored credentials of its user, and return them. @ret_hash has PASSWORD_HASH_BYTES_MAX bytes. */
 void users_bind_password(struct api *api, struct auth_session *s, char *ret_hash, struct second_factor_claim *ret_totp);
 /* NET_ROLE_NONE: the session is no longer valid. */

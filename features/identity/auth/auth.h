@@ -22,7 +22,7 @@ void auth_digest(const char *secret, char ret[DIGEST_BYTES_MAX]);
 #define PASSWORD_HASH_BYTES_MAX 256
 
 /* [worker] Argon2id in PHC string format. -ENOMEM. */
-int password_hash(const char *password, char ret[PASSWORD_HASH_BYTES_MAX]) KEDGE_MUST_CHECK;
+[[nodiscard]] int password_hash(const char *password, char ret[PASSWORD_HASH_BYTES_MAX]);
 /* [worker] An empty or too expensive @hash never matches, but takes as long as a wrong password. */
 bool password_matches(const char *hash, const char *password);
 

@@ -14,8 +14,8 @@ int command_login(const struct args *args, struct err *e);
 
 /* login_browser.c: complete @request in a browser on this computer. The caller owns @ret, the login. */
 struct login_server;
-int login_with_browser(const struct login_server *s, struct json_t *request, struct json_t **ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int login_with_browser(const struct login_server *s, struct json_t *request, struct json_t **ret,
+				     struct err *e);
 
 /* ---- login_manage.c ---- */
 
@@ -30,7 +30,7 @@ bool login_describe(const struct rpc_target *target, struct net_identity *ret, u
 bool login_has_logged_out(const struct rpc_target *target);
 
 /* Revoke the login of @target. 0 also if it has no login, or one that has ended. */
-int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e);
 
 /* No node of @target could be reached. If the reason is that its login has ended, say so in @e and return
  * PROTO_E_DENIED; otherwise return PROTO_E_UNREACHABLE. @was_refused: a TLS handshake failed. */
@@ -44,20 +44,20 @@ struct login_server {
 };
 
 /* Add the addresses in @list: [https://]HOST[:PORT], separated by commas. Host names are resolved now. */
-int login_server_resolve(struct login_server *s, const char *list, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int login_server_resolve(struct login_server *s, const char *list, struct err *e);
 /* Does nothing if @address is known, or if there is no room. */
 void login_server_add(struct login_server *s, const char *address);
 
 /* Download the cluster's CA into s->ca. PROTO_E_DENIED: it does not have the SHA-256 @fingerprint. */
-int login_server_fetch_ca(struct login_server *s, const char *fingerprint, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int login_server_fetch_ca(struct login_server *s, const char *fingerprint, struct err *e);
 
 /* Post @request to the first node that proves itself by s->ca. The caller owns @ret. 0 or a PROTO_E_*. */
-int login_server_call(const struct login_server *s, const struct json_t *request, struct json_t **ret,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int login_server_call(const struct login_server *s, const struct json_t *request, struct json_t **ret,
+				    struct err *e);
 
 /* The same for a new key for two-factor login, which the app shows with the name @user. */
-int login_server_offer_totp(const struct login_server *s, const char *user, struct json_t **ret,
-			    struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int login_server_offer_totp(const struct login_server *s, const char *user, struct json_t **ret,
+					  struct err *e);
 
 /* A string member, or "". */
 const char *login_text(const struct json_t *object, const char *key);

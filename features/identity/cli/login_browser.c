@@ -56,9 +56,9 @@ static void open_browser(const char *url)
 
 	(void)fprintf(stderr, "In a browser on this computer, open %s\n", text_plain(shown));
 	if (browser || getenv("DISPLAY") || getenv("WAYLAND_DISPLAY"))
-		(void)!spawn_orphan(&(struct spawn){.argv = (const char *[]){browser ? browser : "xdg-open", url, NULL},
-						    .fds = {SPAWN_NULL, SPAWN_NULL, SPAWN_NULL},
-						    .has_own_session = true});
+		(void)spawn_orphan(&(struct spawn){.argv = (const char *[]){browser ? browser : "xdg-open", url, NULL},
+						   .fds = {SPAWN_NULL, SPAWN_NULL, SPAWN_NULL},
+						   .has_own_session = true});
 	free(shown);
 }
 

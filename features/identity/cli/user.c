@@ -16,7 +16,7 @@
 
 static struct termios saved_terminal;
 
-static int look_at_http(struct follow *f, struct err *e KEDGE_UNUSED)
+static int look_at_http(struct follow *f, struct err *)
 {
 	/* Without settings, it is off only until the node has applied the change. */
 	bool is_off = !flag_of(f->result, "enabled") && unpack_is_str(unpack_key(f->result, "settings"));

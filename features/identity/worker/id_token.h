@@ -18,12 +18,12 @@ struct id_token {
 
 /* Verify @token with the JWK set @keys. -ENOKEY: newer keys might help. -EACCES: it is invalid. The text in @e quotes
  * nothing from a token whose signature is wrong. id_token_free() @ret afterwards, also on failure. */
-int id_token_verify(const struct oidc_policy *policy, const json_t *keys, struct message_bin token,
-		    struct id_token *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int id_token_verify(const struct oidc_policy *policy, const json_t *keys, struct message_bin token,
+				  struct id_token *ret, struct err *e);
 
 /* The part of it that follows the signature check. */
-int id_token_read_claims(const struct oidc_policy *policy, const json_t *claims, struct id_token *ret,
-			 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int id_token_read_claims(const struct oidc_policy *policy, const json_t *claims, struct id_token *ret,
+				       struct err *e);
 
 /* Take the groups from @userinfo, if that describes the subject of @t (section 5.3.2). */
 void id_token_add_userinfo(const struct oidc_policy *policy, const json_t *userinfo, struct id_token *t);

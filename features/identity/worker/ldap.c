@@ -73,7 +73,7 @@ static int refuse(struct query *q, const char *reason)
 
 static struct buf timeout_report;
 
-static void on_alarm(int number KEDGE_UNUSED)
+static void on_alarm(int)
 {
 	(void)!send(STDIN_FILENO, timeout_report.data, timeout_report.len, MSG_NOSIGNAL);
 	_exit(1);
@@ -427,7 +427,7 @@ static int read_query(struct query *q, struct err *e)
 	return is_valid ? 0 : err_set(e, -EINVAL, "the worker cannot read its input");
 }
 
-int ldap_run(const struct worker *w KEDGE_UNUSED, struct err *e)
+int ldap_run(const struct worker *, struct err *e)
 {
 	struct query *q = xcalloc(1, sizeof *q);
 	struct buf output = {0};

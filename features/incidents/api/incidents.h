@@ -7,10 +7,10 @@
 #include "store/history/interruptions.h"
 
 /* Fails with a remedy while nothing is recorded. */
-int incidents_check_level(struct api *api, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int incidents_check_level(struct api *api, struct err *e);
 /* The UUID for the parameter `vm`, which is a name or a UUID, or "" without it. */
-int incidents_read_vm(struct api *api, const struct msgpack_object *params, char ret[UUID_BYTES],
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int incidents_read_vm(struct api *api, const struct msgpack_object *params, char ret[UUID_BYTES],
+				    struct err *e);
 
 int method_incident_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_incident_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);

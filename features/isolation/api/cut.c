@@ -57,7 +57,7 @@ static void run(uv_work_t *work)
 	}
 }
 
-static void confirmed_cb(void *all, const struct reply *reply KEDGE_UNUSED)
+static void confirmed_cb(void *all, const struct reply *)
 {
 	((struct isolations *)all)->confirming--;
 }
@@ -70,7 +70,7 @@ static void confirm(struct api *api, struct isolations *all, const struct item *
 		    confirmed_cb, all);
 }
 
-static void done(uv_work_t *work, int status KEDGE_UNUSED)
+static void done(uv_work_t *work, int)
 {
 	struct pass *pass = work->data;
 	struct isolations *all = feature_state(pass->api, isolation_feature);

@@ -91,7 +91,7 @@ static void probe_work(uv_work_t *work)
 	p->rc = balancer_try(&p->request, &p->error);
 }
 
-static void probed_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void probed_cb(uv_work_t *work, int)
 {
 	struct probing *p = work->data;
 

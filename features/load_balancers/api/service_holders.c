@@ -246,7 +246,7 @@ static void summarize(struct api *api, const struct service_entry *entry, const 
 			       "match-labels selects more than %d VMs; the others get no traffic", BACKENDS_MAX);
 }
 
-static void applied_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void applied_cb(void *, int, const struct store_result *)
 {
 	/* The next iteration decides again. */
 }

@@ -16,6 +16,6 @@ struct balancer_trial {
 };
 
 /* [worker] 0: enough backends have passed their check. Otherwise, @e has a cause for standby_trial_end(). */
-int balancer_try(const struct balancer_trial *trial, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int balancer_try(const struct balancer_trial *trial, struct err *e);
 
 #endif

@@ -50,7 +50,7 @@ static void remove_ended(const struct maintenance *m, usec_t now, struct change 
 	}
 }
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct maintenance *)ctx)->is_proposing = false; /* the next look compares again */
 }

@@ -71,7 +71,7 @@ static void publish(struct api *api, const struct lan_ports *ports)
 	buf_free(&names);
 }
 
-static void sampled_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void sampled_cb(uv_work_t *work, int)
 {
 	struct sampling *s = work->data;
 	struct outages *o = feature_state(s->api, outages_feature);

@@ -87,7 +87,7 @@ static struct patch_run *run_of(const struct patch_step *s)
 	return r;
 }
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct patching *)ctx)->is_proposing = false;
 }

@@ -123,7 +123,7 @@ static int check_health(const struct patch_step *s)
 	return report.check == HEALTH_PASSED ? 0 : wait_for(s, "its health check fails");
 }
 
-static int check(struct patch_step *s, struct err *e KEDGE_UNUSED)
+static int check(struct patch_step *s, struct err *)
 {
 	return check_health(s) < 0 ? PROTO_E_NOT_YET : PATCH_PREPARING;
 }

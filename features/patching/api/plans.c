@@ -169,7 +169,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 }
 
 /* A halted plan stays halted. A run in progress does not continue, and the schedule is computed again. */
-static void restore_status(const void *spec KEDGE_UNUSED, const struct msgpack_object *old, struct buf *ret)
+static void restore_status(const void *, const struct msgpack_object *old, struct buf *ret)
 {
 	static const char *const kept[] = {"phase",  "started", "patched",   "current",   "skipped",
 					   "failed", "error",   "remaining", "incomplete"};

@@ -344,8 +344,7 @@ void compliance_pack_status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
-int method_compliance_summary(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			      struct err *e KEDGE_UNUSED)
+int method_compliance_summary(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	const struct policies *all = policies_of(api);
 	uint64_t counted = 0, violations = 0, exempted = 0;

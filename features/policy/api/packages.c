@@ -55,7 +55,7 @@ static void read_cb(uv_work_t *work)
 	buf_free(&packages);
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct reading *r = CONTAINER_OF(work, struct reading, work);
 

@@ -119,7 +119,7 @@ struct vm_spec *policies_load_attached(struct api *api, const struct policy_obje
 	const struct store_volume *v = vm ? node_attached(api->node, vm, &n) : NULL;
 	struct vm_spec *ret = n > 0 ? xcalloc(1, sizeof *ret) : NULL;
 
-	_Static_assert(VM_ATTACHED_MAX <= VM_DISKS_MAX, "they fit into the disks of a spec");
+	static_assert(VM_ATTACHED_MAX <= VM_DISKS_MAX, "they fit into the disks of a spec");
 	for (size_t i = 0; i < n; i++)
 		if (!has_disk(o->spec, v[i].name) && spec_load_volume(api, v[i].name, &ret->disks[ret->n_disks]))
 			memcpy(ret->disks[ret->n_disks++].volume, v[i].name, sizeof v[i].name);

@@ -51,8 +51,8 @@ struct vm_spec *policies_load_attached(struct api *api, const struct policy_obje
 /* Has policies_admit() anything to do? */
 bool policies_judge(struct api *api, const struct change *c, const struct kind *k);
 /* PROTO_E_DENIED if a policy refuses @spec, which is completed with @project. NULL is the project that it has. */
-int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
-		   struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec,
+				 const char *project, struct err *e);
 
 /* Pack @doc with its defaults into @ret, or nothing if no policy sets any. */
 void policies_fill_defaults(struct api *api, const struct change *c, const struct kind_ops *ops,

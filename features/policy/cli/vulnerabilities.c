@@ -20,7 +20,7 @@ struct scan {
 	struct pack *out;
 };
 
-static int download(const void *ctx KEDGE_UNUSED, const char *url, const char *path, struct err *e)
+static int download(const void *, const char *url, const char *path, struct err *e)
 {
 	const struct http_settings settings = {
 		.protocols = "all", .connect_sec = 20, .timeout_ms = TIMEOUT / USEC_PER_MS};

@@ -54,7 +54,7 @@ static void run_cb(uv_work_t *work)
 	i->run(i, &(struct pack){.out = &i->result});
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct inquiry *i = work->data;
 

@@ -23,9 +23,9 @@ struct inquiry {
 };
 
 /* question.c: describe the VM that @i->request names. */
-int inquiry_read_vm(struct inquiry *i, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int inquiry_read_vm(struct inquiry *i, struct err *e);
 /* Add the host, the port and the direction. */
-int inquiry_read_target(struct inquiry *i, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int inquiry_read_target(struct inquiry *i, struct err *e);
 
 /* drop_list.c: [worker] the result of vm.drops. */
 void inquiry_list_drops(struct inquiry *i, struct pack *out);

@@ -98,8 +98,7 @@ static void pack_own(struct list *l)
 	pack_end(l->out);
 }
 
-static int method_list_rehearsals(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-				  struct err *e KEDGE_UNUSED)
+static int method_list_rehearsals(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	struct list l = {.api = api, .out = out};
 	char may_fail[NODE_TOLERANCE_BYTES];

@@ -82,7 +82,7 @@ static bool is_object_at_fault(const struct failures *f, const struct rehearsal 
 	return vm && vm->spec.memory_bytes > f->node->memory_bytes;
 }
 
-static void failure_cb(void *ctx, node_id_t node KEDGE_UNUSED, const struct rehearsal *r)
+static void failure_cb(void *ctx, node_id_t, const struct rehearsal *r)
 {
 	struct failures *f = ctx;
 
@@ -120,7 +120,7 @@ static bool find_failures(struct trouble_list *l, const struct scheduler_node *n
 	return f.count > 0;
 }
 
-static void pending_cb(void *first, node_id_t node KEDGE_UNUSED, const struct rehearsal *r)
+static void pending_cb(void *first, node_id_t, const struct rehearsal *r)
 {
 	if (r->result == REHEARSAL_PENDING && !((struct rehearsal *)first)->name[0])
 		*(struct rehearsal *)first = *r;
@@ -221,7 +221,7 @@ void rehearsals_find_alerts(struct trouble_list *l)
 
 /* ---- metrics ---- */
 
-static void count_cb(void *counts, node_id_t node KEDGE_UNUSED, const struct rehearsal *r)
+static void count_cb(void *counts, node_id_t, const struct rehearsal *r)
 {
 	((unsigned *)counts)[r->result]++;
 }

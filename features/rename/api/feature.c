@@ -230,8 +230,7 @@ static int set_volume_aside(struct api *api, const struct msgpack_object *params
 	return 0;
 }
 
-static int pack_index(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		      struct err *e KEDGE_UNUSED)
+static int pack_index(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	pack_map(out);
 	pack_kv_u64(out, "index", store_applied(api->store));

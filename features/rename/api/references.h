@@ -7,12 +7,12 @@
 #include "store/vms/rename.h"
 
 /* [loop] Add the commands that make other objects use the new name, or refuse. They precede the renaming. */
-int references_follow(struct api *api, const struct command_vm_rename *rename, struct change *c,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int references_follow(struct api *api, const struct command_vm_rename *rename, struct change *c,
+				    struct err *e);
 
 /* [loop] Refuse if a source or a VM set would undo a change of the object @key, which is needed to rename @vm. */
-int references_check_unowned(struct api *api, const struct resource_key *key, const char *vm,
-			     struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int references_check_unowned(struct api *api, const struct resource_key *key, const char *vm,
+					   struct err *e);
 
 /* [loop] Refuse a new name for a volume that another site knows by this one. */
 int references_check_volume(struct api *api, const char *volume, struct err *e);

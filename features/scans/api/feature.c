@@ -109,7 +109,7 @@ static void clean_up(struct api *api, struct change *c)
 			   &(struct command_resource_delete){resource_key(SCAN_RESULTS_KIND, SCAN_NAME)});
 }
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct scans *)ctx)->is_proposing = false;
 }
@@ -149,7 +149,7 @@ static void release(struct api *api)
 	pending_call_forget(&s->call);
 }
 
-static void readiness(struct api *api, const char *name KEDGE_UNUSED, struct readiness *ret)
+static void readiness(struct api *api, const char *, struct readiness *ret)
 {
 	const struct store_job *last = last_job(api);
 	const struct scan_view *v = scans_view(api);

@@ -14,8 +14,7 @@ const char *guest_obstacle(struct store *store, const struct store_vm *vm);
 char *guest_command(const char *const *args, int64_t pid);
 /* [any] Read the result of that command. 0: the script has succeeded, and its output is appended as a string.
  * PROTO_E_NOT_YET: ask again with *@pid. */
-int guest_read_result(const struct msgpack_object *result, int64_t *pid, struct buf *ret,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int guest_read_result(const struct msgpack_object *result, int64_t *pid, struct buf *ret, struct err *e);
 
 /* [any] Reduce @text to one line of printable ASCII, in place. */
 char *guest_printable(char *text);

@@ -216,8 +216,7 @@ static void pack_time(usec_t wall, struct pack *p)
 	pack_kv_str(p, "scanned", wall ? time : NULL);
 }
 
-int scans_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-	       struct err *e KEDGE_UNUSED)
+int scans_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	const struct scan_view *v = scans_view(api);
 
@@ -257,7 +256,7 @@ static uint64_t count(const struct scan_view *v, enum verdict verdict)
 	return n;
 }
 
-void scans_pack_status(struct api *api, const char *name KEDGE_UNUSED, struct pack *p)
+void scans_pack_status(struct api *api, const char *, struct pack *p)
 {
 	const struct scan_view *v = scans_view(api);
 

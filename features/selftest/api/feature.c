@@ -98,7 +98,7 @@ static void run_cb(uv_work_t *work)
 	check_mtu(lan.card, r->peers, r->n_peers, &r->pack);
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct run *r = work->data;
 

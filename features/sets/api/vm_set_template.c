@@ -92,8 +92,7 @@ static const char *digest_cb(const void *ctx, const char *path)
 	return !path[0] ? NULL : strcmp(path, KERNEL) == 0 ? private->kernel : private->initrd;
 }
 
-static int user_data_cb(const void *ctx, const char *key KEDGE_UNUSED, const char *path KEDGE_UNUSED, struct buf *ret,
-			struct err *e KEDGE_UNUSED)
+static int user_data_cb(const void *ctx, const char *, const char *, struct buf *ret, struct err *)
 {
 	const struct vm_set_private *private = ctx;
 
@@ -126,8 +125,8 @@ static struct principal author_of(struct api *api, const struct vm_set_spec *set
 
 	CHECK(store_project_of(api->store, VM_SET_KIND, set->name, ret_project));
 	(void)snprintf(author.name, sizeof author.name, VM_SET_KIND ":%s", set->name);
-	(void)principal_grant(&author, NULL, (enum net_role) private->cluster_role);
-	(void)principal_grant(&author, ret_project, (enum net_role) private->project_role);
+	(void)principal_grant(&author, NULL, (enum net_role)private->cluster_role);
+	(void)principal_grant(&author, ret_project, (enum net_role)private->project_role);
 	return author;
 }
 

@@ -43,7 +43,7 @@ static void request_arming(struct api *api, const struct sleep_node *n, struct s
 	call_send(api_caller(api), "node.arm", ARGS(ARG_STR("node", n->name)), armed_cb, a);
 }
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct sleep *)ctx)->is_proposing = false;
 }

@@ -11,7 +11,7 @@
 
 #define DEADLINE_SEC_MAX 86400
 #define NAME             "name", PARAM_STRING, "the node's name", .required = true, .level = FEATURE_NODE_SLEEP
-#define DEADLINE         "deadline_sec", PARAM_INTEGER, .help = "the time for a boot, or for a step without progress (300)"
+#define DEADLINE "deadline_sec", PARAM_INTEGER, .help = "the time for a boot, or for a step without progress (300)"
 
 static const struct param params_sleep[] = {
 	{NAME},
@@ -118,8 +118,7 @@ static int method_wake(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-static int method_arm(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		      struct err *e KEDGE_UNUSED)
+static int method_arm(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	char macs[SLEEP_MACS_BYTES] = "", problem[REASON_BYTES_MAX] = "";
 	struct err failure = {0};

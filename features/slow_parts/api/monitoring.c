@@ -20,7 +20,7 @@
 #define SET_ASIDE      "`kedge node set-aside NAME` lets VMs continue without it, until `kedge node take-back NAME`"
 
 enum { DISK, LINK, ASIDE };
-_Static_assert((int)SLOW_PARTS_ACTIVE_SIZE == ASIDE + 1, "it follows them");
+static_assert((int)SLOW_PARTS_ACTIVE_SIZE == ASIDE + 1, "it follows them");
 
 const struct alert_type slow_parts_alerts[] = {
 	[DISK] = {.code = "node-disk-slow",
@@ -49,7 +49,7 @@ const struct alert_type slow_parts_alerts[] = {
 };
 
 enum { LOSS, IS_SLOW };
-_Static_assert((int)SLOW_PARTS_ACTIVE_BYTES == IS_SLOW + 1, "it follows them");
+static_assert((int)SLOW_PARTS_ACTIVE_BYTES == IS_SLOW + 1, "it follows them");
 
 const struct metric slow_parts_metrics[] = {
 	[LOSS] = {"kedge_node_port_loss_ratio", "gauge",

@@ -99,7 +99,7 @@ static void look_cb(uv_work_t *work)
 	buf_free(&found);
 }
 
-static void looked_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void looked_cb(uv_work_t *work, int)
 {
 	struct look *l = CONTAINER_OF(work, struct look, work);
 

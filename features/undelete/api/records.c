@@ -112,8 +112,7 @@ static void pack_record(struct api *api, const struct deleted_vm *vm, struct pac
 	pack_end(p);
 }
 
-int method_vm_deleted(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct listing *l,
-		      struct err *e KEDGE_UNUSED)
+int method_vm_deleted(struct api *api, const struct msgpack_object *, struct listing *l, struct err *)
 {
 	struct deleted_vm vm = {0};
 

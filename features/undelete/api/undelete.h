@@ -19,7 +19,7 @@ extern const struct feature undelete_feature[];
 
 /* Find the deleted VM with the name or UUID @name that the caller sees. PROTO_E_NOT_FOUND without a text, or
  * PROTO_E_INVALID if there are several. */
-int deleted_find(struct api *api, const char *name, struct deleted_vm *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deleted_find(struct api *api, const char *name, struct deleted_vm *ret, struct err *e);
 /* Make @c an entry that the store refuses, unless it repeats a request that has succeeded. */
 void deleted_add_not_found(const char *name, struct change *c);
 /* Is @disk still @vm's to show and to erase? Not if it is in use elsewhere, or in another project. */

@@ -357,7 +357,7 @@ static void decide(struct decision *d, struct update *u, bool is_any_busy)
 	controller_add_status(d->api, &d->change, &d->key, &type, &u->status);
 }
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct updates *)ctx)->is_proposing = false;
 }

@@ -5,8 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-static int method_refresh(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			  struct err *e)
+static int method_refresh(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
 {
 	struct updates *u = updates_of(api);
 

@@ -180,7 +180,7 @@ bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
 }
 
 /* The plan names what a reboot would interrupt now. */
-static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+static int validate(struct plan *plan, struct mistake *)
 {
 	const struct update u = {.spec = *(const struct host_update_spec *)plan->spec};
 	const struct host_update_spec *old = plan->old;

@@ -47,7 +47,7 @@ static void read_cb(uv_work_t *work)
 	updates_mask(r->text, r->length);
 }
 
-static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void done_cb(uv_work_t *work, int)
 {
 	struct reader *r = work->data;
 	struct buf result = {0};

@@ -126,8 +126,7 @@ static void pack_witness(struct api *api, struct pack *p)
 	}
 }
 
-int updates_list_versions(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			  struct err *e KEDGE_UNUSED)
+int updates_list_versions(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	static const struct software silent = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
 	static const struct software asleep = {.problem = "no report: the node is asleep"};

@@ -93,8 +93,7 @@ static int start_check(const struct args *args, const char *name, const struct m
 	return rc;
 }
 
-static int require_checked(const struct args *args KEDGE_UNUSED, const char *name, const struct msgpack_object *node,
-			   struct err *e)
+static int require_checked(const struct args *, const char *name, const struct msgpack_object *node, struct err *e)
 {
 	return flag_of(node, "is_checking") ? err_set(e, PROTO_E_NOT_YET, "node %s is still checking for updates", name)
 					    : 0;
@@ -122,8 +121,7 @@ static int node_versions(const struct args *args, struct err *e)
 
 /* ---- node update ---- */
 
-static int require_report(const struct args *args KEDGE_UNUSED, const char *name, const struct msgpack_object *node,
-			  struct err *e)
+static int require_report(const struct args *, const char *name, const struct msgpack_object *node, struct err *e)
 {
 	char problem[REASON_BYTES_MAX];
 

@@ -21,8 +21,8 @@
 #define DOUBLINGS   2ULL /* for each failure */
 #define CLOCK_SLACK (USEC_PER_SEC * 3600)
 
-_Static_assert(WEB_SERVER_TEXT_BYTES_MAX == ACME_TEXT_BYTES_MAX && WEB_SERVER_NAMES_MAX == ACME_NAMES_MAX,
-	       "the spec is copied");
+static_assert(WEB_SERVER_TEXT_BYTES_MAX == ACME_TEXT_BYTES_MAX && WEB_SERVER_NAMES_MAX == ACME_NAMES_MAX,
+	      "the spec is copied");
 
 struct order {
 	uv_work_t work;
@@ -93,7 +93,7 @@ static void order_cb(uv_work_t *work)
 
 /* ---- the outcome ---- */
 
-static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void proposed_cb(void *ctx, int, const struct store_result *)
 {
 	((struct acme *)ctx)->is_proposing = false;
 }
@@ -146,7 +146,7 @@ static void order_free(struct order *o)
 	free(o);
 }
 
-static void ordered_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void ordered_cb(uv_work_t *work, int)
 {
 	struct order *o = work->data;
 

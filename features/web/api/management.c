@@ -89,7 +89,7 @@ static void add_certificate(const struct check *c, struct change *change)
 	buf_free(&secret);
 }
 
-static void checked_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void checked_cb(uv_work_t *work, int)
 {
 	struct check *c = work->data;
 
@@ -121,7 +121,7 @@ static void start_check(struct web_management *m, struct api *api)
 	CHECK(service_queue_work(api->loop, &c->work, check_work, checked_cb) == 0);
 }
 
-static void applied_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+static void applied_cb(void *, int, const struct store_result *)
 {
 	/* The next check decides again. */
 }

@@ -9,7 +9,7 @@
 #define UI_SECRET_BYTES   33
 
 /* ui_proxy.c: [worker] Serve the UI on the loopback address until --timeout, with the context's certificate. */
-int ui_proxy(const struct args *args, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int ui_proxy(const struct args *args, struct err *e);
 
 enum ui_target {
 	UI_FILE, /* part of the login page: needs no cookie */

@@ -97,7 +97,7 @@ static int explain(int status, char *said, struct err *e)
 	return err_set(e, -EAGAIN, "lego: %s", text_mistake(line) ? "failed with an unprintable message" : line);
 }
 
-static void told_cb(void *ctx KEDGE_UNUSED, const char *part KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+static void told_cb(void *, const char *, size_t)
 {
 	worker_progress(0, 0);
 }
@@ -149,8 +149,7 @@ static int print_result(struct err *e)
 	return rc;
 }
 
-static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-		     struct FTW *at KEDGE_UNUSED)
+static int remove_cb(const char *path, const struct stat *, int, struct FTW *)
 {
 	(void)remove(path);
 	return 0;

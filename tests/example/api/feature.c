@@ -20,8 +20,7 @@ static unsigned count_open(struct api *api)
 	return count;
 }
 
-static int method_count(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-			struct err *e KEDGE_UNUSED)
+static int method_count(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	pack_map(out);
 	pack_kv_u64(out, "open", count_open(api));

@@ -23,21 +23,21 @@ static bool back_up(size_t n_disks, uint64_t new_gib, uint64_t compressed_gib)
 	return w.held_before == number;
 }
 
-static int first_backup(void **state KEDGE_UNUSED)
+static int first_backup(void **)
 {
 	w = (struct store_watch){0};
 	number = 0;
 	return back_up(1, 100, 100);
 }
 
-static void needs_both_signs_and_hides_behind_neither(void **state KEDGE_UNUSED)
+static void needs_both_signs_and_hides_behind_neither(void **)
 {
 	assert_false(back_up(1, 100, 79));
 	assert_false(back_up(1, 24, 24));
 	assert_true(back_up(1, 60, 60));
 }
 
-static void an_attack_never_becomes_usual(void **state KEDGE_UNUSED)
+static void an_attack_never_becomes_usual(void **)
 {
 	for (int i = 0; i < 100; i++) {
 		assert_true(back_up(1, 30, 30));
@@ -48,7 +48,7 @@ static void an_attack_never_becomes_usual(void **state KEDGE_UNUSED)
 	assert_true(back_up(1, 30, 30));
 }
 
-static void an_expected_change_is_usual_while_it_recurs(void **state KEDGE_UNUSED)
+static void an_expected_change_is_usual_while_it_recurs(void **)
 {
 	assert_true(back_up(1, 100, 100));
 	anomaly_release(&w, true);
@@ -57,7 +57,7 @@ static void an_expected_change_is_usual_while_it_recurs(void **state KEDGE_UNUSE
 	assert_true(back_up(1, 100, 100));
 }
 
-static void each_disk_has_its_own_history(void **state KEDGE_UNUSED)
+static void each_disk_has_its_own_history(void **)
 {
 	assert_false(back_up(2, 100, 100));
 	assert_true(back_up(2, 100, 100));

@@ -13,7 +13,7 @@
 #define AT(day, hour) (((20000ULL + (day)) * 24 + (hour)) * 3600 * USEC_PER_SEC)
 #define DAY           (AT(1, 0) - AT(0, 0))
 
-static void an_uncertain_order_is_refused(void **state KEDGE_UNUSED)
+static void an_uncertain_order_is_refused(void **)
 {
 	struct backup_source sources[] = {{{"nas", "a"}, "here", "web", ""}, {{"builtin", "a"}, "here", "web", ""}};
 	struct found_point points[] = {{{.id = "11111111", .time = AT(1, 0)}, 0, true},
@@ -39,7 +39,7 @@ static void an_uncertain_order_is_refused(void **state KEDGE_UNUSED)
 	assert_ptr_equal(catalog_select(&c, "22222222", &e), &points[1]);
 }
 
-static void each_window_gets_one_point(void **state KEDGE_UNUSED)
+static void each_window_gets_one_point(void **)
 {
 	struct backup_policy_spec policy = {.interval = DAY, .window = "23:00-03:00"};
 	struct store_repository row = {.newest = AT(1, 9)};
@@ -56,7 +56,7 @@ static void each_window_gets_one_point(void **state KEDGE_UNUSED)
 }
 
 /* Day 23 is 27 October 2024, when 02:00 came twice in Berlin. */
-static void a_schedule_runs_once_a_day(void **state KEDGE_UNUSED)
+static void a_schedule_runs_once_a_day(void **)
 {
 	struct backup_policy_spec policy = {.interval = DAY / 24, .schedule = "02:00 Europe/Berlin"};
 	struct store_repository row = {.newest = AT(22, 9)};
@@ -79,7 +79,7 @@ static void a_schedule_runs_once_a_day(void **state KEDGE_UNUSED)
 	assert_true(backup_is_due(&plan, &duty, AT(23, 5)));
 }
 
-static void a_restored_copy_waits_for_its_first_scheduled_time(void **state KEDGE_UNUSED)
+static void a_restored_copy_waits_for_its_first_scheduled_time(void **)
 {
 	struct backup_policy_spec policy = {.interval = DAY / 24, .schedule = "02:00"};
 	struct backup_plan plan = {.policies = &policy, .n_policies = 1, .changed = AT(1, 9)};
@@ -113,12 +113,12 @@ static void check_saved(const struct kind *k)
 }
 
 /* The stored spec is copied as a whole. */
-static void a_point_has_every_field_of_a_vm(void **state KEDGE_UNUSED)
+static void a_point_has_every_field_of_a_vm(void **)
 {
 	check_saved(&vm_kind);
 }
 
-static void evidence_expires(void **state KEDGE_UNUSED)
+static void evidence_expires(void **)
 {
 	struct store_repository row = {.points = 1, .created = AT(0, 0), .sampled = AT(5, 0), .verified = AT(900, 0)};
 	struct backup_rules rules = {.verify_interval = 7 * DAY, .drill.interval = DAY};

@@ -50,7 +50,7 @@ static bool compare_readers(const struct buf *text)
 	return true;
 }
 
-static void printed_files_need_no_json_parser(void **state KEDGE_UNUSED)
+static void printed_files_need_no_json_parser(void **)
 {
 	struct buf text = {0}, again = {0};
 	struct index_file f = {0};
@@ -66,7 +66,7 @@ static void printed_files_need_no_json_parser(void **state KEDGE_UNUSED)
 	buf_free(&again);
 }
 
-static void both_readers_agree_on_changed_files(void **state KEDGE_UNUSED)
+static void both_readers_agree_on_changed_files(void **)
 {
 	struct buf text = {0};
 	size_t accepted = 0;

@@ -48,7 +48,7 @@ static bool is_obsolete(const struct snapshot_copy *copy)
 }
 
 /* One point on both nodes, one level too early. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
@@ -63,7 +63,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	(void)store_close(f.s);
 	return 0;
@@ -78,7 +78,7 @@ static void go_on_without_n2(void)
 	claim();
 }
 
-static void a_former_copy_stays_until_the_owner_discards_it(void **state KEDGE_UNUSED)
+static void a_former_copy_stays_until_the_owner_discards_it(void **)
 {
 	go_on_without_n2();
 	assert_false(is_obsolete(&on_n2));
@@ -90,7 +90,7 @@ static void a_former_copy_stays_until_the_owner_discards_it(void **state KEDGE_U
 	REFUSE(snapshot_copies, OWNER, .action = SNAPSHOT_ADOPT, .copies = {on_n2});
 }
 
-static void an_adoption_deposes_the_owner_and_can_be_undone(void **state KEDGE_UNUSED)
+static void an_adoption_deposes_the_owner_and_can_be_undone(void **)
 {
 	struct snapshot_copy listed[SNAPSHOT_COPIES_MAX];
 	struct store_repository before;
@@ -108,7 +108,7 @@ static void an_adoption_deposes_the_owner_and_can_be_undone(void **state KEDGE_U
 	assert_int_equal(row().points, 2);
 }
 
-static void removing_the_last_holder_adopts_the_former_copy(void **state KEDGE_UNUSED)
+static void removing_the_last_holder_adopts_the_former_copy(void **)
 {
 	struct former_copy former[FORMER_COPIES_MAX];
 
@@ -119,14 +119,14 @@ static void removing_the_last_holder_adopts_the_former_copy(void **state KEDGE_U
 	assert_int_equal(store_former_copies(f.s, UUID, former), 0);
 }
 
-static void deleting_all_snapshots_includes_the_former_copy(void **state KEDGE_UNUSED)
+static void deleting_all_snapshots_includes_the_former_copy(void **)
 {
 	go_on_without_n2();
 	ACCEPT(snapshot_copies, OWNER, .action = SNAPSHOT_DROP);
 	assert_true(is_obsolete(&on_n2));
 }
 
-static void a_deleted_volume_frees_its_name(void **state KEDGE_UNUSED)
+static void a_deleted_volume_frees_its_name(void **)
 {
 	struct store_resource resource;
 	struct store_volume v;

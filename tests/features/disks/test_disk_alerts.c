@@ -91,7 +91,7 @@ static void assert_faults(enum layout layout, const char *raised, const char *ex
 	buf_free(&faults);
 }
 
-static void a_slow_disk_is_one_fault(void **state KEDGE_UNUSED)
+static void a_slow_disk_is_one_fault(void **)
 {
 	assert_faults(ONE_DISK, "node-disk-slow volumes-disk-slow disk-slow", "disk-slow");
 	assert_faults(ONE_DISK, "node-disk-slow volumes-disk-slow", "volumes-disk-slow");
@@ -99,7 +99,7 @@ static void a_slow_disk_is_one_fault(void **state KEDGE_UNUSED)
 	assert_faults(ONE_DISK, "disk-slow disk-unresponsive node-disk-slow", "disk-unresponsive");
 }
 
-static void a_dying_disk_is_one_fault(void **state KEDGE_UNUSED)
+static void a_dying_disk_is_one_fault(void **)
 {
 	assert_faults(ONE_DISK, "disk-slow disk-unhealthy/sda disk-failing volumes-disk-slow", "disk-failing");
 	assert_faults(TWO_DISKS, "disk-errors disk-unhealthy/sdb", "disk-unhealthy/sdb");
@@ -107,7 +107,7 @@ static void a_dying_disk_is_one_fault(void **state KEDGE_UNUSED)
 	assert_faults(ONE_DISK, "raid-degraded/md0 disk-unhealthy/sdc", "disk-unhealthy/sdc");
 }
 
-static void separate_faults_stay_separate(void **state KEDGE_UNUSED)
+static void separate_faults_stay_separate(void **)
 {
 	static const struct {
 		enum layout layout;
@@ -149,7 +149,7 @@ static void assert_both(struct volumes_verdict v, uint32_t errors, bool is_faili
 	}
 }
 
-static void errors_of_monthly_scrubs_add_up_in_every_pool(void **state KEDGE_UNUSED)
+static void errors_of_monthly_scrubs_add_up_in_every_pool(void **)
 {
 	struct error_counts all = {0};
 
@@ -161,7 +161,7 @@ static void errors_of_monthly_scrubs_add_up_in_every_pool(void **state KEDGE_UNU
 	assert_int_equal(error_counts_of(&all, NULL), 0);
 }
 
-static void a_count_ends_with_its_disk(void **state KEDGE_UNUSED)
+static void a_count_ends_with_its_disk(void **)
 {
 	struct error_counts all = {0};
 
@@ -172,7 +172,7 @@ static void a_count_ends_with_its_disk(void **state KEDGE_UNUSED)
 	assert_int_equal(add(&all, 8, 1, START).pools[1].errors, 1);
 }
 
-static void removed_pools_give_up_their_rows(void **state KEDGE_UNUSED)
+static void removed_pools_give_up_their_rows(void **)
 {
 	struct error_counts all = {0};
 	struct engine_pool pools[2] = {{.name = "hdd", .identity = 7}, {.identity = 1}};

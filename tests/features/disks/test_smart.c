@@ -17,7 +17,7 @@
 	ROW "id = " #id ";\n" ROW "name = \"" name "\";\n" ROW "value = " #value ";\n" ROW "raw.string = \"" #raw \
 	    "\";\n"
 
-static void only_a_worn_or_damaged_disk_is_blamed(void **state KEDGE_UNUSED)
+static void only_a_worn_or_damaged_disk_is_blamed(void **)
 {
 	static const struct {
 		const char *text;

@@ -12,7 +12,7 @@
 
 #define ROUNDS 5000
 
-static void no_ring_opens_behind_an_unproven_one(void **state KEDGE_UNUSED)
+static void no_ring_opens_behind_an_unproven_one(void **)
 {
 	unsigned seed = 1, seen = 0;
 
@@ -37,7 +37,7 @@ static void no_ring_opens_behind_an_unproven_one(void **state KEDGE_UNUSED)
 	assert_int_equal(seen, 7);
 }
 
-static void a_value_stays_one_string(void **state KEDGE_UNUSED)
+static void a_value_stays_one_string(void **)
 {
 	static const char *const parts[] = {"\n", "---", ": ", "\"", "'",           "}",
 					    "[",  "#",   "*a", "&a", "${values.a}", "\\"};

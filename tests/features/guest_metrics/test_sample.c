@@ -27,7 +27,7 @@ static struct guest_sample finish(struct buf *json, const struct guest_sample *p
 	return s;
 }
 
-static void fullness_follows_share_and_size(void **state KEDGE_UNUSED)
+static void fullness_follows_share_and_size(void **)
 {
 	static const struct {
 		uint64_t used, total;
@@ -49,7 +49,7 @@ static void fullness_follows_share_and_size(void **state KEDGE_UNUSED)
 	}
 }
 
-static void the_fullest_are_kept_and_names_stay_text(void **state KEDGE_UNUSED)
+static void the_fullest_are_kept_and_names_stay_text(void **)
 {
 	struct guest_sample s;
 	struct buf json = {0};
@@ -65,7 +65,7 @@ static void the_fullest_are_kept_and_names_stay_text(void **state KEDGE_UNUSED)
 	assert_null(sample_file_system(&s, "/lie"));
 }
 
-static void memory_comes_from_either_source(void **state KEDGE_UNUSED)
+static void memory_comes_from_either_source(void **)
 {
 	struct guest_sample s = {0};
 
@@ -77,7 +77,7 @@ static void memory_comes_from_either_source(void **state KEDGE_UNUSED)
 	assert_true(s.memory_bytes == 9 && s.memory_available_bytes == 4);
 }
 
-static void a_console_is_shown_as_on_a_terminal(void **state KEDGE_UNUSED)
+static void a_console_is_shown_as_on_a_terminal(void **)
 {
 	static const char text[] = "\033[1;31mFAILED\033[0m to mount\r\n\r\n10%\r100%\r\n(initramfs) \033[6n";
 	static const char alphabet[] = "\033[0;m\r\n\t\302\233\303\244\377\177 a";

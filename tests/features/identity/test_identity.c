@@ -14,7 +14,7 @@
 #define NOW     (NOW_SEC * USEC_PER_SEC)
 #define DAY     (86400 * USEC_PER_SEC)
 
-static void networks_contain_addresses(void **state KEDGE_UNUSED)
+static void networks_contain_addresses(void **)
 {
 	static const struct {
 		struct identity_network network;
@@ -39,7 +39,7 @@ static void networks_contain_addresses(void **state KEDGE_UNUSED)
 			fail_msg("%s in %s", cases[i].address, cases[i].network.cidr);
 }
 
-static void named_groups_survive_a_long_list(void **state KEDGE_UNUSED)
+static void named_groups_survive_a_long_list(void **)
 {
 	static struct identity_provider p = {.spec = {.name = "ad", .n_rules = 1, .rules = {{.group = "VM Admins"}}}};
 	struct buf groups = {0};
@@ -57,7 +57,7 @@ static void named_groups_survive_a_long_list(void **state KEDGE_UNUSED)
 	buf_free(&groups);
 }
 
-static void a_person_has_several_names_and_one_id(void **state KEDGE_UNUSED)
+static void a_person_has_several_names_and_one_id(void **)
 {
 	static const struct identity_provider p = {.spec = {.name = "ad", .ldap.domain = "corp.example"}};
 	static const char *const names[] = {"Özlem", "özlem", "ÖZLEM@Corp.Example", "s-1-5-21-7", "κωστας@example.com",
@@ -86,7 +86,7 @@ static void a_person_has_several_names_and_one_id(void **state KEDGE_UNUSED)
 	assert_string_not_equal(before, after);
 }
 
-static void tickets_expire_and_depend_on_the_key(void **state KEDGE_UNUSED)
+static void tickets_expire_and_depend_on_the_key(void **)
 {
 	static const uint8_t key[IDENTITY_TICKET_KEY_BYTES] = {1}, other_key[IDENTITY_TICKET_KEY_BYTES] = {2};
 	char ticket[IDENTITY_TICKET_BYTES_MAX];
@@ -133,7 +133,7 @@ static int judge(uint64_t now_sec, uint64_t issued_sec)
 	return rc;
 }
 
-static void clocks_may_differ_by_the_skew(void **state KEDGE_UNUSED)
+static void clocks_may_differ_by_the_skew(void **)
 {
 	assert_int_equal(judge(NOW_SEC - OIDC_SKEW_SEC, NOW_SEC), 0);
 	assert_int_not_equal(judge(NOW_SEC - OIDC_SKEW_SEC - 1, NOW_SEC), 0);
@@ -141,7 +141,7 @@ static void clocks_may_differ_by_the_skew(void **state KEDGE_UNUSED)
 	assert_int_not_equal(judge(NOW_SEC + 60 + OIDC_SKEW_SEC, NOW_SEC), 0);
 }
 
-static void a_clock_that_is_set_back_revives_no_token(void **state KEDGE_UNUSED)
+static void a_clock_that_is_set_back_revives_no_token(void **)
 {
 	struct identity_cache c = {.uid = 1};
 
@@ -154,7 +154,7 @@ static void a_clock_that_is_set_back_revives_no_token(void **state KEDGE_UNUSED)
 	assert_int_equal(identity_cache_now(&c, 0), 0);
 }
 
-static void a_token_is_used_once_even_if_forgotten(void **state KEDGE_UNUSED)
+static void a_token_is_used_once_even_if_forgotten(void **)
 {
 	struct identity_cache c = {.uid = 1};
 
@@ -165,7 +165,7 @@ static void a_token_is_used_once_even_if_forgotten(void **state KEDGE_UNUSED)
 		assert_false(use(&c, NOW, i, NOW_SEC - 500 + i));
 }
 
-static void keys_outlast_a_restart_but_not_a_month(void **state KEDGE_UNUSED)
+static void keys_outlast_a_restart_but_not_a_month(void **)
 {
 	struct oidc_metadata m = {.n_keys = 2};
 	struct identity_cache c = {.uid = 1};

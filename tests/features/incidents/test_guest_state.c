@@ -10,7 +10,7 @@
 
 #define MINUTE(n) ((1000 + (n)) * 60 * USEC_PER_SEC)
 
-static void each_record_has_its_state(void **state KEDGE_UNUSED)
+static void each_record_has_its_state(void **)
 {
 	static const struct {
 		struct interruption open;

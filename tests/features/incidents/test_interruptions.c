@@ -147,7 +147,7 @@ static void open_at(uint32_t level)
 		create(&models[i]);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	store_commit(s);
 	s = store_close(s);
@@ -326,7 +326,7 @@ static void delete_and_undelete(struct model *m)
 	boot(m);
 }
 
-static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
+static void totals_are_the_true_outages(void **)
 {
 	static void (*const outages[])(struct model *) = {fail_over,
 							  freeze,
@@ -352,7 +352,7 @@ static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
 }
 
 /* Long enough for the oldest months to be dropped. */
-static void marks_move_time_and_lose_none(void **state KEDGE_UNUSED)
+static void marks_move_time_and_lose_none(void **)
 {
 	usec_t down = 0, marked = 0;
 	struct guest_record guest;
@@ -498,7 +498,7 @@ static void records_never_overlap_and_add_up(void **state)
 	compare_totals();
 }
 
-static void nothing_is_stored_below_the_level(void **state KEDGE_UNUSED)
+static void nothing_is_stored_below_the_level(void **)
 {
 	open_at(FEATURE_INTERRUPTIONS - 1);
 	while (pass() < FIRST + 50 * DAY)
@@ -510,7 +510,7 @@ static void nothing_is_stored_below_the_level(void **state KEDGE_UNUSED)
 
 /* ---- identity, clocks and bounds ---- */
 
-static void a_reused_name_inherits_nothing(void **state KEDGE_UNUSED)
+static void a_reused_name_inherits_nothing(void **)
 {
 	struct guest_record old, fresh;
 
@@ -528,7 +528,7 @@ static void a_reused_name_inherits_nothing(void **state KEDGE_UNUSED)
 }
 
 /* As after a power loss with empty clock batteries, until NTP responds. */
-static void a_wrong_clock_lengthens_nothing(void **state KEDGE_UNUSED)
+static void a_wrong_clock_lengthens_nothing(void **)
 {
 	struct guest_record down, stopped;
 	usec_t right;
@@ -547,7 +547,7 @@ static void a_wrong_clock_lengthens_nothing(void **state KEDGE_UNUSED)
 	assert_int_equal(store_downtime(s, &stopped, month_of(right), right).stopped, 60 * SEC);
 }
 
-static void one_vm_pushes_out_only_its_own_kind(void **state KEDGE_UNUSED)
+static void one_vm_pushes_out_only_its_own_kind(void **)
 {
 	open_at(FEATURE_INTERRUPTIONS);
 	fail_over(models);
@@ -558,7 +558,7 @@ static void one_vm_pushes_out_only_its_own_kind(void **state KEDGE_UNUSED)
 	assert_int_equal(number("SELECT count(*) FROM interruptions WHERE id<=2"), 2);
 }
 
-static void deleted_vms_and_records_are_bounded(void **state KEDGE_UNUSED)
+static void deleted_vms_and_records_are_bounded(void **)
 {
 	open_at(FEATURE_INTERRUPTIONS);
 	delete_and_undelete(&models[1]);

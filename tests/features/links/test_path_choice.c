@@ -19,7 +19,7 @@ static int choice(unsigned link_speed, unsigned lan_speed, path_history_t lan, i
 			   current);
 }
 
-static void a_much_slower_link_is_the_spare(void **state KEDGE_UNUSED)
+static void a_much_slower_link_is_the_spare(void **)
 {
 	assert_int_equal(choice(100, 1000, ALL, LINK), LAN);
 	assert_int_equal(choice(100, 1000, 0, LAN), LINK);
@@ -28,7 +28,7 @@ static void a_much_slower_link_is_the_spare(void **state KEDGE_UNUSED)
 	assert_int_equal(path_choose((path_history_t[]){ALL, 0}, BOTH, 1 << LINK, LAN), LINK);
 }
 
-static void neither_loss_nor_a_busy_peer_is_lag(void **state KEDGE_UNUSED)
+static void neither_loss_nor_a_busy_peer_is_lag(void **)
 {
 	const path_history_t clean[] = {ALL, ALL}, one_late[] = {ALL << 8, ALL}, both_late[] = {ALL << 8, ALL << 8};
 

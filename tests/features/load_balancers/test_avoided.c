@@ -16,7 +16,7 @@ static const size_t reasons[] = {
 	offsetof(struct scheduler_node, disk_fails),        offsetof(struct scheduler_node, unsound),
 	offsetof(struct scheduler_node, is_away),           offsetof(struct scheduler_node, is_draining)};
 
-static void an_address_leaves_only_an_unreliable_node_for_a_healthy_one(void **state KEDGE_UNUSED)
+static void an_address_leaves_only_an_unreliable_node_for_a_healthy_one(void **)
 {
 	const struct holder_node busy = {.is_up = true, .held = 9}, avoided = {.is_up = true, .is_avoided = true},
 				 unreliable = {.is_up = true, .is_avoided = true, .is_unreliable = true},
@@ -59,7 +59,7 @@ static void check_placements(struct scheduler_node nodes[3], node_id_t expected)
 	assert_int_equal(move.to, expected);
 }
 
-static void every_reason_turns_every_placement_away(void **state KEDGE_UNUSED)
+static void every_reason_turns_every_placement_away(void **)
 {
 	struct scheduler_node nodes[3];
 
@@ -81,10 +81,10 @@ static void every_reason_turns_every_placement_away(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_job_takes_an_avoided_node_last(void **state KEDGE_UNUSED)
+static void a_job_takes_an_avoided_node_last(void **)
 {
-	struct job_node nodes[NODES_MAX + 1] = {
-		[1] = {.is_available = true, .runs_vms = true, .is_avoided = true}, [2] = {.is_available = true}};
+	struct job_node nodes[NODES_MAX + 1] = {[1] = {.is_available = true, .runs_vms = true, .is_avoided = true},
+						[2] = {.is_available = true}};
 	const struct store_job job = {.state = JOB_PENDING};
 	struct command_job_update update;
 

@@ -39,7 +39,7 @@ static uint32_t measure(unsigned second, const char *microjoules)
 	return energy_measure(&previous, directory, second * USEC_PER_SEC);
 }
 
-static void readings(void **state KEDGE_UNUSED)
+static void readings(void **)
 {
 	assert_int_equal(measure(5, "64930000000\n"), 0);
 	assert_int_equal(measure(10, "64980000000\n"), 30000);
@@ -51,8 +51,7 @@ static void readings(void **state KEDGE_UNUSED)
 	assert_int_equal(measure(500, "900000000\n"), 0);
 }
 
-static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-		     struct FTW *walk KEDGE_UNUSED)
+static int remove_cb(const char *path, const struct stat *, int, struct FTW *)
 {
 	return remove(path);
 }

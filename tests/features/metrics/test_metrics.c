@@ -42,13 +42,13 @@ static glob_t files(const char *pattern)
 	return found;
 }
 
-static int create_dir(void **state KEDGE_UNUSED)
+static int create_dir(void **)
 {
 	(void)snprintf(history.dir, sizeof history.dir, "/tmp/kedge-metrics-XXXXXX");
 	return mkdtemp(history.dir) ? 0 : -1;
 }
 
-static int remove_dir(void **state KEDGE_UNUSED)
+static int remove_dir(void **)
 {
 	glob_t all = files("*");
 
@@ -111,7 +111,7 @@ static float peak_at(uint64_t sec, uint32_t step_sec)
 	return history_mean_point(&peak).values[0];
 }
 
-static void a_peak_outlives_its_minute(void **state KEDGE_UNUSED)
+static void a_peak_outlives_its_minute(void **)
 {
 	glob_t minutes;
 
@@ -145,7 +145,7 @@ static uint64_t load_cpus(struct report *r, unsigned percent, uint64_t seconds)
 	return 0;
 }
 
-static void only_a_lasting_load_is_saturation(void **state KEDGE_UNUSED)
+static void only_a_lasting_load_is_saturation(void **)
 {
 	struct report r = {.measured = MEASURED_RATES};
 
@@ -158,7 +158,7 @@ static void only_a_lasting_load_is_saturation(void **state KEDGE_UNUSED)
 	assert_int_equal(load_cpus(&r, 95, DAY), HOUR);
 }
 
-static void objects_come_and_go(void **state KEDGE_UNUSED)
+static void objects_come_and_go(void **)
 {
 	store_many(START, 1, 40, 1);
 	store_many(START + MINUTE, 30, 90, 3);
@@ -171,7 +171,7 @@ static void objects_come_and_go(void **state KEDGE_UNUSED)
 	assert_true(isnan(point_at(91, START, 2 * MINUTE).values[0]));
 }
 
-static void an_hour_counts_once_and_by_its_length(void **state KEDGE_UNUSED)
+static void an_hour_counts_once_and_by_its_length(void **)
 {
 	for (uint64_t i = 0; i < 90; i++)
 		store(START + i * MINUTE, i < 60 ? 1 : 4);
@@ -182,7 +182,7 @@ static void an_hour_counts_once_and_by_its_length(void **state KEDGE_UNUSED)
 	}
 }
 
-static void size_is_bounded_and_13_months_remain(void **state KEDGE_UNUSED)
+static void size_is_bounded_and_13_months_remain(void **)
 {
 	const uint64_t now = START + 500 * DAY;
 	struct history_range range = history_range_until(now, 400 * DAY);
@@ -209,7 +209,7 @@ static void size_is_bounded_and_13_months_remain(void **state KEDGE_UNUSED)
 	free(means);
 }
 
-static void a_day_keeps_every_minute(void **state KEDGE_UNUSED)
+static void a_day_keeps_every_minute(void **)
 {
 	for (uint64_t hour = 0; hour <= 48; hour++) {
 		store(START + hour * HOUR + MINUTE, (float)hour);
@@ -219,7 +219,7 @@ static void a_day_keeps_every_minute(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_wrong_clock_erases_nothing(void **state KEDGE_UNUSED)
+static void a_wrong_clock_erases_nothing(void **)
 {
 	const uint64_t wrong[] = {0, START + 10000 * DAY};
 
@@ -232,7 +232,7 @@ static void a_wrong_clock_erases_nothing(void **state KEDGE_UNUSED)
 	assert_true(value_at(START, MINUTE) == 7 && value_at(START, HOUR) == 7);
 }
 
-static void a_torn_block_is_replaced(void **state KEDGE_UNUSED)
+static void a_torn_block_is_replaced(void **)
 {
 	store(START, 1);
 	for (off_t length = BLOCK_BYTES; length < 2 * BLOCK_BYTES; length++) {
@@ -246,7 +246,7 @@ static void a_torn_block_is_replaced(void **state KEDGE_UNUSED)
 	}
 }
 
-static void damage_gives_a_gap_and_never_a_wrong_value(void **state KEDGE_UNUSED)
+static void damage_gives_a_gap_and_never_a_wrong_value(void **)
 {
 	int fd;
 
@@ -278,7 +278,7 @@ static size_t store_wait(uint64_t sec, float share)
 	return t.n;
 }
 
-static void short_waits_take_no_space_and_count_as_0(void **state KEDGE_UNUSED)
+static void short_waits_take_no_space_and_count_as_0(void **)
 {
 	for (uint64_t i = 0; i < 3; i++)
 		assert_int_equal(store_wait(START + i * MINUTE, 0.04f), 1);
@@ -287,7 +287,7 @@ static void short_waits_take_no_space_and_count_as_0(void **state KEDGE_UNUSED)
 	assert_true(point_at(history_waits_key(KEY, 1), START, HOUR).values[0] == 0.25f);
 }
 
-static void past_ranges_cover_their_time(void **state KEDGE_UNUSED)
+static void past_ranges_cover_their_time(void **)
 {
 	const uint64_t now = START + 12345, to = now - 5 * HOUR;
 
@@ -301,7 +301,7 @@ static void past_ranges_cover_their_time(void **state KEDGE_UNUSED)
 	}
 }
 
-static void ranges_end_now(void **state KEDGE_UNUSED)
+static void ranges_end_now(void **)
 {
 	const uint64_t now = START + 12345;
 
@@ -317,7 +317,7 @@ static void ranges_end_now(void **state KEDGE_UNUSED)
 }
 
 /* The cluster test covers macvtap devices, which count in the opposite direction. */
-static void a_tap_counts_for_the_guest(void **state KEDGE_UNUSED)
+static void a_tap_counts_for_the_guest(void **)
 {
 	struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};
 	struct report_vm vm = {.name = "web"};
@@ -339,7 +339,7 @@ static void a_tap_counts_for_the_guest(void **state KEDGE_UNUSED)
 	buf_free(&interfaces);
 }
 
-static void reading_ends_when_kedged_stops(void **state KEDGE_UNUSED)
+static void reading_ends_when_kedged_stops(void **)
 {
 	store(START, 1);
 	history.is_stopping = true;
@@ -349,7 +349,7 @@ static void reading_ends_when_kedged_stops(void **state KEDGE_UNUSED)
 }
 
 /* n1 leads the volume; n2 is being resynchronized, and n3 has just become unreachable. */
-static void only_known_values_are_exported(void **state KEDGE_UNUSED)
+static void only_known_values_are_exported(void **)
 {
 	struct view_node nodes[] = {{.name = ""}, {"n1", .is_up = true}, {"n2", .is_up = true}, {.name = "n3"}};
 	struct view_volume volume = {.id = "1", .name = "data", .primary = 1, .report.measured = MEASURED_TOTALS};
@@ -385,7 +385,7 @@ static void only_known_values_are_exported(void **state KEDGE_UNUSED)
 	buf_free(&text);
 }
 
-static void reference_is_current(void **state KEDGE_UNUSED)
+static void reference_is_current(void **)
 {
 	const struct metric *m;
 	struct buf page = {0}, file = {0};

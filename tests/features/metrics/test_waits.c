@@ -16,7 +16,7 @@ static void complete(struct traffic *t, enum volume_request_kind kind, usec_t be
 	traffic_end(t, &(struct volume_request){.kind = kind}, began);
 }
 
-static void the_last_replica_is_charged(void **state KEDGE_UNUSED)
+static void the_last_replica_is_charged(void **)
 {
 	struct traffic t = {0};
 
@@ -27,7 +27,7 @@ static void the_last_replica_is_charged(void **state KEDGE_UNUSED)
 	assert_true(t.awaited_us[1] == 0 && t.awaited_us[2] == 2 && t.awaited_us[3] == 4);
 }
 
-static void a_stall_is_charged_to_the_removed_replica(void **state KEDGE_UNUSED)
+static void a_stall_is_charged_to_the_removed_replica(void **)
 {
 	struct traffic t = {.removed = 3, .removed_at = 500};
 
@@ -36,7 +36,7 @@ static void a_stall_is_charged_to_the_removed_replica(void **state KEDGE_UNUSED)
 	assert_true(t.awaited_us[3] == 500 && t.awaited_us[2] == 1);
 }
 
-static void overlapping_requests_share_the_time(void **state KEDGE_UNUSED)
+static void overlapping_requests_share_the_time(void **)
 {
 	const uint64_t always = RATE_SCALE * USEC_PER_SEC;
 	struct report_volume r = {.measured = MEASURED_RATES,
@@ -50,7 +50,7 @@ static void overlapping_requests_share_the_time(void **state KEDGE_UNUSED)
 	assert_true(isnan(waits_latency(&r)) && waits_slowest_replica(&r) == 0);
 }
 
-static void either_limit_throttles(void **state KEDGE_UNUSED)
+static void either_limit_throttles(void **)
 {
 	const usec_t span = 4 * USEC_PER_SEC;
 	const struct report_volume before = {.last_at = 1};

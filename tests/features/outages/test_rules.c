@@ -68,7 +68,7 @@ static usec_t outage(uint64_t id, usec_t duration)
 	return store_outages_wait(&s.outages, wall);
 }
 
-static void the_wait_follows_the_longest_outage(void **state KEDGE_UNUSED)
+static void the_wait_follows_the_longest_outage(void **)
 {
 	create(FEATURE_TAKEOVER_WAIT);
 	assert_int_equal(outage(1, 61 * SEC), 0);
@@ -81,7 +81,7 @@ static void the_wait_follows_the_longest_outage(void **state KEDGE_UNUSED)
 	assert_false(holds(UNRELIABLE_OUTAGES, wall));
 }
 
-static void only_a_recurrence_is_a_verdict(void **state KEDGE_UNUSED)
+static void only_a_recurrence_is_a_verdict(void **)
 {
 	create(FEATURE_TAKEOVER_WAIT);
 	(void)outage(1, 4 * SEC);
@@ -93,7 +93,7 @@ static void only_a_recurrence_is_a_verdict(void **state KEDGE_UNUSED)
 	assert_false(holds(UNRELIABLE_OUTAGES, wall - PERIOD));
 }
 
-static void causes_are_independent(void **state KEDGE_UNUSED)
+static void causes_are_independent(void **)
 {
 	create(FEATURE_TAKEOVER_WAIT);
 	apply(&command_node_unreliable_type, &(struct command_node_unreliable){1, UNRELIABLE_LINK, PERIOD, "a"});
@@ -103,7 +103,7 @@ static void causes_are_independent(void **state KEDGE_UNUSED)
 	assert_true(holds(UNRELIABLE_SET_ASIDE, wall));
 }
 
-static void taking_back_forgets_everything(void **state KEDGE_UNUSED)
+static void taking_back_forgets_everything(void **)
 {
 	create(FEATURE_TAKEOVER_WAIT);
 	(void)outage(1, 20 * SEC);
@@ -115,7 +115,7 @@ static void taking_back_forgets_everything(void **state KEDGE_UNUSED)
 	assert_false(holds(UNRELIABLE_OUTAGES, wall));
 }
 
-static void nothing_is_recorded_below_the_level(void **state KEDGE_UNUSED)
+static void nothing_is_recorded_below_the_level(void **)
 {
 	create(FEATURE_TAKEOVER_WAIT - 1);
 	assert_int_equal(outage(1, 4 * SEC), 0);
@@ -123,7 +123,7 @@ static void nothing_is_recorded_below_the_level(void **state KEDGE_UNUSED)
 
 /* ---- evacuation ---- */
 
-static void vms_leave_one_by_one_for_healthy_nodes(void **state KEDGE_UNUSED)
+static void vms_leave_one_by_one_for_healthy_nodes(void **)
 {
 	const struct scheduler_migration both[] = {{.vm = 0, .needs_replicas = true},
 						   {.vm = 1, .needs_replicas = true}};
@@ -173,7 +173,7 @@ static const char *sample(struct port_history *h, uint32_t first, uint32_t secon
 	return text;
 }
 
-static void each_loss_belongs_to_one_outage(void **state KEDGE_UNUSED)
+static void each_loss_belongs_to_one_outage(void **)
 {
 	struct port_history h = {0};
 
@@ -199,7 +199,7 @@ static unsigned resets(struct solitude *s, struct solitude_facts facts, usec_t a
 	return n;
 }
 
-static void a_lonely_idle_node_resets_once(void **state KEDGE_UNUSED)
+static void a_lonely_idle_node_resets_once(void **)
 {
 	const struct solitude_facts alone = {.has_members = true};
 	struct solitude s = {0};

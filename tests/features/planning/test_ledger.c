@@ -21,7 +21,7 @@ static struct ledger nodes[NODES];
 static char dirs[NODES][64];
 static uint64_t now;
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	now = START;
 	for (size_t i = 0; i < NODES; i++) {
@@ -40,7 +40,7 @@ static const char *path_of(size_t node, unsigned slot)
 	return path;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	for (size_t i = 0; i < NODES; i++) {
 		for (unsigned slot = 0; slot < USAGE_DAYS_MAX; slot++)
@@ -96,7 +96,7 @@ static uint64_t total(size_t node, enum usage_counter counter)
 	return sum;
 }
 
-static void outages_of_single_nodes_lose_nothing(void **state KEDGE_UNUSED)
+static void outages_of_single_nodes_lose_nothing(void **)
 {
 	unsigned short random[3] = {1, 2, 3};
 
@@ -115,7 +115,7 @@ static void outages_of_single_nodes_lose_nothing(void **state KEDGE_UNUSED)
 	}
 }
 
-static void an_outage_of_all_is_wanted_time_unless_it_was_planned(void **state KEDGE_UNUSED)
+static void an_outage_of_all_is_wanted_time_unless_it_was_planned(void **)
 {
 	run(100, NODES);
 	ledger_advance(&nodes[1], now, &rates, true);
@@ -130,7 +130,7 @@ static void an_outage_of_all_is_wanted_time_unless_it_was_planned(void **state K
 	}
 }
 
-static void a_clock_that_goes_back_counts_nothing_twice(void **state KEDGE_UNUSED)
+static void a_clock_that_goes_back_counts_nothing_twice(void **)
 {
 	run(2000, NODES);
 	now = START;
@@ -139,7 +139,7 @@ static void a_clock_that_goes_back_counts_nothing_twice(void **state KEDGE_UNUSE
 	assert_int_equal(total(0, USAGE_DOWN), 0);
 }
 
-static void a_damaged_day_is_fetched_again(void **state KEDGE_UNUSED)
+static void a_damaged_day_is_fetched_again(void **)
 {
 	run(2000, NODES);
 	assert_int_equal(truncate(path_of(0, DAY % USAGE_DAYS_MAX), 20), 0);

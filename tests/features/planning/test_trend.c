@@ -21,7 +21,7 @@ static double shop(size_t hour)
 	return 20 + 0.02 * (double)hour + (hour % 24 >= 8 && hour % 24 < 20 && hour / 24 % 7 != 6 ? 30 : 0);
 }
 
-static void finds_trend_and_seasons_through_noise_and_gaps(void **state KEDGE_UNUSED)
+static void finds_trend_and_seasons_through_noise_and_gaps(void **)
 {
 	for (unsigned short seed = 0; seed < 50; seed++) {
 		unsigned short random[3] = {1, 2, seed};
@@ -41,7 +41,7 @@ static void finds_trend_and_seasons_through_noise_and_gaps(void **state KEDGE_UN
 	}
 }
 
-static void a_step_is_no_trend(void **state KEDGE_UNUSED)
+static void a_step_is_no_trend(void **)
 {
 	struct trend t;
 
@@ -52,7 +52,7 @@ static void a_step_is_no_trend(void **state KEDGE_UNUSED)
 	assert_true(trend_at(&t, 700).high > trend_at(&t, 28).high + 1);
 }
 
-static void needs_three_days_of_values(void **state KEDGE_UNUSED)
+static void needs_three_days_of_values(void **)
 {
 	struct trend t;
 
@@ -65,7 +65,7 @@ static void needs_three_days_of_values(void **state KEDGE_UNUSED)
 	assert_int_equal(trend_backtest(values, 144).hours, 0);
 }
 
-static void advises_by_the_busiest_hour(void **state KEDGE_UNUSED)
+static void advises_by_the_busiest_hour(void **)
 {
 	static const struct {
 		size_t hours, peaks;
@@ -98,7 +98,7 @@ static void advises_by_the_busiest_hour(void **state KEDGE_UNUSED)
 }
 
 /* Under any constant load, the size comes to rest within its bounds, and is large enough if they allow that. */
-static void automatic_resizing_settles(void **state KEDGE_UNUSED)
+static void automatic_resizing_settles(void **)
 {
 	unsigned short random[3] = {1, 2, 3};
 

@@ -132,7 +132,7 @@ static void serve(size_t i)
 			     (struct sockaddr *)&from, size);
 }
 
-static void *thread_main(void *unused KEDGE_UNUSED)
+static void *thread_main(void *)
 {
 	while (!stage.is_stopping)
 		for (size_t i = poll(stage.fds, stage.n, 50) > 0 ? 0 : stage.n; i < stage.n; i++)

@@ -37,7 +37,7 @@ static uint32_t next_random(void)
 	return (uint32_t)(random_state >> 33);
 }
 
-static bool describe_rule(void *ctx KEDGE_UNUSED, bool of_peer KEDGE_UNUSED, unsigned index, struct buf *ret)
+static bool describe_rule(void *, bool, unsigned index, struct buf *ret)
 {
 	buf_printf(ret, "#%u", index);
 	return true;
@@ -180,7 +180,7 @@ static const struct reach_step *diagnose_until(const char *host, const struct la
 	return step;
 }
 
-static void generated_flows(void **state KEDGE_UNUSED)
+static void generated_flows(void **)
 {
 	unsigned results[REACH_FAILED + 1] = {0};
 
@@ -213,8 +213,8 @@ static void generated_flows(void **state KEDGE_UNUSED)
 
 #define GUEST_FIREWALL \
 	"nft 'table inet f { chain i { type filter hook input priority 0; meta l4proto { 1, 6 } drop; }; }'"
-#define PEER_DROPS    "nft 'table inet f { chain i { type filter hook input priority 0; th dport { 53, 443 } drop; }; }'"
-#define NO_FIREWALL   "nft delete table inet f"
+#define PEER_DROPS  "nft 'table inet f { chain i { type filter hook input priority 0; th dport { 53, 443 } drop; }; }'"
+#define NO_FIREWALL "nft delete table inet f"
 #define DEFAULT_ROUTE "ip route replace default via 10.7.0.254"
 
 static const struct fault {
@@ -255,7 +255,7 @@ static void expect(const char *host, bool in, enum reach_result result, const ch
 }
 
 /* The inbound rule would drop the DNS server's response, if it did not count as one. */
-static void faults_beyond_the_nic(void **state KEDGE_UNUSED)
+static void faults_beyond_the_nic(void **)
 {
 	reset_nic();
 	text_fit(nic.dns, sizeof nic.dns, "10.7.0.254");
@@ -270,7 +270,7 @@ static void faults_beyond_the_nic(void **state KEDGE_UNUSED)
 	}
 }
 
-static void the_peer_is_another_host(void **state KEDGE_UNUSED)
+static void the_peer_is_another_host(void **)
 {
 	reset_nic();
 	guard();
@@ -280,7 +280,7 @@ static void the_peer_is_another_host(void **state KEDGE_UNUSED)
 	peer = (struct reach_peer){0};
 }
 
-static void faults_at_the_nic(void **state KEDGE_UNUSED)
+static void faults_at_the_nic(void **)
 {
 	struct err e = {0};
 
@@ -310,7 +310,7 @@ static void faults_at_the_nic(void **state KEDGE_UNUSED)
 
 /* ---- multicast, and other guests' traffic ---- */
 
-static void multicast_behind_rules(void **state KEDGE_UNUSED)
+static void multicast_behind_rules(void **)
 {
 	static const uint8_t query[8] = {0x11, 1, 0xee, 0xfe};
 	struct lan_frame f = {.kind = FRAME_UDP,
@@ -341,13 +341,13 @@ static void multicast_behind_rules(void **state KEDGE_UNUSED)
 	buf_free(&drops);
 }
 
-static int open_stage(void **state KEDGE_UNUSED)
+static int open_stage(void **)
 {
 	stage_open(is_tap);
 	return tables_open("/nonexistent") ? 0 : -1;
 }
 
-static int close_stage(void **state KEDGE_UNUSED)
+static int close_stage(void **)
 {
 	stage_close();
 	tables_close();

@@ -28,7 +28,7 @@ static node_set_t voters;
 
 void __wrap_consensus_view(struct consensus *c, struct consensus_view *ret);
 
-void __wrap_consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_view *ret)
+void __wrap_consensus_view(struct consensus *, struct consensus_view *ret)
 {
 	*ret = (struct consensus_view){.term = 1, .applied = f.index, .n_members = NODES};
 	for (node_id_t node = 1; node <= NODES; node++)
@@ -36,12 +36,12 @@ void __wrap_consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_vi
 			.node = node, .role = voters & node_set_of(node) ? CONSENSUS_VOTER : CONSENSUS_STANDBY};
 }
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return now;
 }
 
-static bool rehearse_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm)
+static bool rehearse_cb(void *, const struct store_vm *vm)
 {
 	assert_false(is_trying);
 	is_trying = true;
@@ -50,14 +50,13 @@ static bool rehearse_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm)
 	return true;
 }
 
-static void cancel_cb(void *ctx KEDGE_UNUSED)
+static void cancel_cb(void *)
 {
 	assert_true(is_trying);
 	n_cancelled++;
 }
 
-static void send_cb(void *ctx KEDGE_UNUSED, node_id_t to KEDGE_UNUSED, const void *p KEDGE_UNUSED,
-		    size_t len KEDGE_UNUSED)
+static void send_cb(void *, node_id_t, const void *, size_t)
 {
 	n_sent++;
 }
@@ -142,17 +141,17 @@ static int set_up_at(uint32_t level)
 	return 0;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	return set_up_at(CLUSTER_LEVEL);
 }
 
-static int set_up_mixed(void **state KEDGE_UNUSED)
+static int set_up_mixed(void **)
 {
 	return set_up_at(FEATURE_REHEARSALS - 1);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	n = node_free(n);
 	f.s = store_close(f.s);
@@ -161,7 +160,7 @@ static int tear_down(void **state KEDGE_UNUSED)
 
 /* ---- the schedule ---- */
 
-static void each_vm_is_tried_once_and_then_daily(void **state KEDGE_UNUSED)
+static void each_vm_is_tried_once_and_then_daily(void **)
 {
 	run_for(HOUR - SEC);
 	assert_int_equal(count(REHEARSAL_PASSED), VMS);
@@ -171,7 +170,7 @@ static void each_vm_is_tried_once_and_then_daily(void **state KEDGE_UNUSED)
 		assert_int_equal(trials[i], 2);
 }
 
-static void a_change_or_an_update_makes_it_pending(void **state KEDGE_UNUSED)
+static void a_change_or_an_update_makes_it_pending(void **)
 {
 	run_for(10 * SEC);
 	put(3, 2);
@@ -185,7 +184,7 @@ static void a_change_or_an_update_makes_it_pending(void **state KEDGE_UNUSED)
 	assert_int_equal(count(REHEARSAL_PASSED), VMS);
 }
 
-static void an_owner_keeps_no_record(void **state KEDGE_UNUSED)
+static void an_owner_keeps_no_record(void **)
 {
 	run_for(10 * SEC);
 	move(0, 2);
@@ -194,7 +193,7 @@ static void an_owner_keeps_no_record(void **state KEDGE_UNUSED)
 	assert_int_equal(n_trials, VMS);
 }
 
-static void one_failure_is_no_verdict(void **state KEDGE_UNUSED)
+static void one_failure_is_no_verdict(void **)
 {
 	failures = 1;
 	for (int i = 0; i < 200; i++) {
@@ -204,7 +203,7 @@ static void one_failure_is_no_verdict(void **state KEDGE_UNUSED)
 	assert_int_equal(count(REHEARSAL_PASSED), VMS);
 }
 
-static void a_fault_of_the_node_is_found_within_an_hour_and_its_repair_within_a_minute(void **state KEDGE_UNUSED)
+static void a_fault_of_the_node_is_found_within_an_hour_and_its_repair_within_a_minute(void **)
 {
 	run_for(10 * SEC);
 	failures = UINT32_MAX;
@@ -219,7 +218,7 @@ static void a_fault_of_the_node_is_found_within_an_hour_and_its_repair_within_a_
 	assert_int_equal(count(REHEARSAL_PASSED), VMS);
 }
 
-static void a_real_start_cancels_it(void **state KEDGE_UNUSED)
+static void a_real_start_cancels_it(void **)
 {
 	struct instance starting = {.state = INSTANCE_STARTING};
 
@@ -240,7 +239,7 @@ static void a_real_start_cancels_it(void **state KEDGE_UNUSED)
 	assert_int_equal(count(REHEARSAL_PASSED), VMS);
 }
 
-static void a_hung_trial_fails(void **state KEDGE_UNUSED)
+static void a_hung_trial_fails(void **)
 {
 	hangs = true;
 	run_for(100 * SEC);
@@ -248,7 +247,7 @@ static void a_hung_trial_fails(void **state KEDGE_UNUSED)
 	assert_int_equal(count(REHEARSAL_FAILED), 1);
 }
 
-static void nothing_is_tried_while_a_rollback_is_possible(void **state KEDGE_UNUSED)
+static void nothing_is_tried_while_a_rollback_is_possible(void **)
 {
 	struct scheduler_vm vms[VMS] = {0};
 
@@ -269,7 +268,7 @@ static bool is_verified_on_3(void)
 }
 
 /* This node's own list stands in for that of node 3. */
-static void a_round_disregards_earlier_reports(void **state KEDGE_UNUSED)
+static void a_round_disregards_earlier_reports(void **)
 {
 	struct buf earlier = {0};
 	uint64_t round;
@@ -293,7 +292,7 @@ static void a_round_disregards_earlier_reports(void **state KEDGE_UNUSED)
 	buf_free(&earlier);
 }
 
-static void a_round_keeps_failures_until_they_are_tried_again(void **state KEDGE_UNUSED)
+static void a_round_keeps_failures_until_they_are_tried_again(void **)
 {
 	struct rehearsal failure = {.kind = REHEARSAL_VM, .result = REHEARSAL_FAILED, .cause = "no BIOS"};
 
@@ -310,7 +309,7 @@ static void a_round_keeps_failures_until_they_are_tried_again(void **state KEDGE
 	assert_true(is_verified_on_3());
 }
 
-static void a_damaged_report_yields_a_sorted_list(void **state KEDGE_UNUSED)
+static void a_damaged_report_yields_a_sorted_list(void **)
 {
 	struct buf report = {0};
 
@@ -360,7 +359,7 @@ static void report_links(unsigned links, node_set_t *reached)
 	}
 }
 
-static void every_set_of_links_is_judged(void **state KEDGE_UNUSED)
+static void every_set_of_links_is_judged(void **)
 {
 	for (voters = 1; voters < 1U << NODES; voters++)
 		for (unsigned links = 0; links < 1U << NODES * (NODES - 1) / 2; links++) {
@@ -376,7 +375,7 @@ static void every_set_of_links_is_judged(void **state KEDGE_UNUSED)
 		}
 }
 
-static void a_router_counts_only_if_it_fails_too(void **state KEDGE_UNUSED)
+static void a_router_counts_only_if_it_fails_too(void **)
 {
 	const struct routed_links routed = {1, &(struct routed_link){2, NODES, &n->vms[0]}};
 	node_set_t reached[NODES + 1] = {0};

@@ -19,7 +19,7 @@ static bool has_word(const char *words, const char *word)
 	return strstr(words, padded) != NULL;
 }
 
-static void test_every_column_is_known(void **state KEDGE_UNUSED)
+static void test_every_column_is_known(void **)
 {
 	/* store/vms/rename.c updates the former, and test_renaming.py checks the result. */
 	static const char follow[] =
@@ -93,7 +93,7 @@ static size_t walk(const struct kind *k, const char *prefix, struct buf *unknown
 	return n;
 }
 
-static void test_every_field_is_known(void **state KEDGE_UNUSED)
+static void test_every_field_is_known(void **)
 {
 	struct buf unknown = {0};
 	size_t n = 0;

@@ -42,7 +42,7 @@ static const char *said(void (*check)(const char *, struct pack *), const char *
 	return text;
 }
 
-static void an_untested_file_system_is_named(void **state KEDGE_UNUSED)
+static void an_untested_file_system_is_named(void **)
 {
 	assert_string_equal(said(check_file_systems, "/dev/shm"), "warning: /dev/shm is on tmpfs, which is untested");
 	if (strncmp(said(check_file_systems, root), "ok", 2) != 0)
@@ -51,7 +51,7 @@ static void an_untested_file_system_is_named(void **state KEDGE_UNUSED)
 	assert_non_null(strstr(said(check_file_systems, root), "/pools/slow is on an unknown file system"));
 }
 
-static void split_locks_warn_unless_they_are_harmless(void **state KEDGE_UNUSED)
+static void split_locks_warn_unless_they_are_harmless(void **)
 {
 	static const char *const steps[][2] = {
 		{"echo 'flags : sse2 split_lock_detect avx' >cpuinfo", "warning: split-lock detection stalls"},

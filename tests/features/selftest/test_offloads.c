@@ -15,7 +15,7 @@ static bool has_tso;
 
 int stand_in_ioctl(int fd, unsigned long request, const struct ifreq *interface) __asm__("__wrap_ioctl");
 
-int stand_in_ioctl(int fd KEDGE_UNUSED, unsigned long request KEDGE_UNUSED, const struct ifreq *interface)
+int stand_in_ioctl(int, unsigned long, const struct ifreq *interface)
 {
 	union {
 		struct ethtool_value value;
@@ -52,7 +52,7 @@ static const char *result_for(const char *name, bool tso)
 	return result;
 }
 
-static void only_e1000e_with_tso_warns(void **state KEDGE_UNUSED)
+static void only_e1000e_with_tso_warns(void **)
 {
 	assert_string_equal(result_for("e1000e", true), "warning");
 	assert_string_equal(result_for("e1000e", false), "ok");

@@ -14,7 +14,7 @@
 #define SECOND USEC_PER_SEC
 #define HOUR   (3600 * SECOND)
 
-static void test_scaling(void **state KEDGE_UNUSED)
+static void test_scaling(void **)
 {
 	static const struct {
 		uint32_t current, measured, scheduled;
@@ -62,7 +62,7 @@ static void test_scaling(void **state KEDGE_UNUSED)
 	}
 }
 
-static void test_overload_needs_busy_members_and_a_way_out(void **state KEDGE_UNUSED)
+static void test_overload_needs_busy_members_and_a_way_out(void **)
 {
 	struct set_demand d = {.max = 3, .target_percent = 50, .measured = 2, .least_load = 0.8};
 
@@ -76,7 +76,7 @@ static void test_overload_needs_busy_members_and_a_way_out(void **state KEDGE_UN
 	assert_false(set_is_overloaded(&d));
 }
 
-static void test_a_failover_is_not_held_against_a_member(void **state KEDGE_UNUSED)
+static void test_a_failover_is_not_held_against_a_member(void **)
 {
 	struct set_health h = {0};
 
@@ -156,7 +156,7 @@ static void disturb(struct world *w)
 	}
 }
 
-static void test_updates_converge_or_halt(void **state KEDGE_UNUSED)
+static void test_updates_converge_or_halt(void **)
 {
 	for (uint32_t seed = 0; seed < 300; seed++) {
 		struct world w = {.seed = seed, .surge = seed % 3};
@@ -175,7 +175,7 @@ static void test_updates_converge_or_halt(void **state KEDGE_UNUSED)
 	}
 }
 
-static void test_a_limited_set_is_still_updated_and_repaired(void **state KEDGE_UNUSED)
+static void test_a_limited_set_is_still_updated_and_repaired(void **)
 {
 	for (uint32_t seed = 0; seed < 200; seed++) {
 		struct world w = {.seed = seed, .surge = 1 + seed % 2, .min = 1 + seed / 2 % 3, .limit = 1 + seed % 5};
@@ -191,7 +191,7 @@ static void test_a_limited_set_is_still_updated_and_repaired(void **state KEDGE_
 	}
 }
 
-static void test_a_common_outage_removes_no_proven_member(void **state KEDGE_UNUSED)
+static void test_a_common_outage_removes_no_proven_member(void **)
 {
 	struct world w = {.n = 3, .desired = 3, .surge = 1, .is_broken = true};
 
@@ -204,7 +204,7 @@ static void test_a_common_outage_removes_no_proven_member(void **state KEDGE_UNU
 	assert_string_equal(run(&w).state, "ready");
 }
 
-static void test_a_service_moves_only_if_it_must(void **state KEDGE_UNUSED)
+static void test_a_service_moves_only_if_it_must(void **)
 {
 	const struct holder_node down = {0}, idle = {.is_up = true}, busy = {.is_up = true, .held = 9};
 	const struct holder_node draining = {.is_up = true, .is_draining = true},

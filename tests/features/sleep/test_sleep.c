@@ -160,7 +160,7 @@ static unsigned count(enum sleep_phase phase)
 	return n;
 }
 
-static void refusals(void **state KEDGE_UNUSED)
+static void refusals(void **)
 {
 	static const struct {
 		const char *nodes, *vms, *expected;
@@ -193,7 +193,7 @@ static void refusals(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_replica_stays_where_the_networks_are(void **state KEDGE_UNUSED)
+static void a_replica_stays_where_the_networks_are(void **)
 {
 	build("-,-,-,-", "a on=1 disk=14");
 	w.vms[0].networks = w.nodes[1].lacks = w.nodes[2].lacks = NETWORK_BIT(1);
@@ -209,7 +209,7 @@ static void build_with_two_asleep(void)
 	assert_int_equal(count(SLEEP_ASLEEP), 2);
 }
 
-static void one_stand_in_for_each_failure(void **state KEDGE_UNUSED)
+static void one_stand_in_for_each_failure(void **)
 {
 	build_with_two_asleep();
 	set_power(2, false);
@@ -236,7 +236,7 @@ static void expect_asleep(unsigned n)
 	assert_int_equal(run(20), 0);
 }
 
-static void maintenance_keeps_others_on_and_its_node_off(void **state KEDGE_UNUSED)
+static void maintenance_keeps_others_on_and_its_node_off(void **)
 {
 	build("-,-,-,-,-", "a on=1");
 	w.nodes[1].is_in_maintenance = true;
@@ -249,7 +249,7 @@ static void maintenance_keeps_others_on_and_its_node_off(void **state KEDGE_UNUS
 	assert_int_equal(in.nodes[4].record.phase, SLEEP_ASLEEP);
 }
 
-static void an_old_stand_in_does_not_count(void **state KEDGE_UNUSED)
+static void an_old_stand_in_does_not_count(void **)
 {
 	build("-,-,-,-,-", "a on=1");
 	in.nodes[4].record = (struct store_sleep){.stands_in_for = 2};
@@ -259,7 +259,7 @@ static void an_old_stand_in_does_not_count(void **state KEDGE_UNUSED)
 }
 
 /* After an early request to wake it, its host may still be about to power off. */
-static void a_waking_node_gets_no_replica(void **state KEDGE_UNUSED)
+static void a_waking_node_gets_no_replica(void **)
 {
 	build("-,- full,- full,-", "a on=1 disk=1");
 	w.disks[0].wanted = 2;
@@ -270,7 +270,7 @@ static void a_waking_node_gets_no_replica(void **state KEDGE_UNUSED)
 	assert_int_equal(w.disks[0].n_replicas, 2);
 }
 
-static void a_vm_with_disks_starts_on_a_woken_node(void **state KEDGE_UNUSED)
+static void a_vm_with_disks_starts_on_a_woken_node(void **)
 {
 	build("-,-,-,-", "a on=1 size=2, b on=2 size=2, c stopped size=3 disk=14");
 	expect_asleep(1);
@@ -293,7 +293,7 @@ static void wake_reserve_for(const char *vm)
 	(void)run(20);
 }
 
-static void a_woken_reserve_gets_replicas(void **state KEDGE_UNUSED)
+static void a_woken_reserve_gets_replicas(void **)
 {
 	wake_reserve_for("a on=1 disk=12");
 	expect_asleep(1);
@@ -310,7 +310,7 @@ static void a_woken_reserve_gets_replicas(void **state KEDGE_UNUSED)
 	assert_int_equal(volumes[0].holders, node_set_of(1) | node_set_of(5));
 }
 
-static void the_next_reserve_waits_for_the_copy(void **state KEDGE_UNUSED)
+static void the_next_reserve_waits_for_the_copy(void **)
 {
 	struct sleep_change c;
 
@@ -336,20 +336,20 @@ static void settle_with_node_4_woken(const char *vms, uint64_t space)
 	scheduler_follow_rules(&w.view, w.disks);
 }
 
-static void a_reserve_follows_the_real_failover(void **state KEDGE_UNUSED)
+static void a_reserve_follows_the_real_failover(void **)
 {
 	settle_with_node_4_woken("a on=1 size=2 disk=124, b on=1 size=2 disk=12, c on=2 size=2, d on=4 size=1", 9);
 	assert_false(scheduler_is_named(&w.disks[1], 4));
 }
 
-static void a_reserve_is_not_overprovisioned(void **state KEDGE_UNUSED)
+static void a_reserve_is_not_overprovisioned(void **)
 {
 	settle_with_node_4_woken("a on=1 disk=12, b on=1 disk=12, c on=2 size=4", 1);
 	assert_true(scheduler_is_named(&w.disks[0], 4));
 	assert_false(scheduler_is_named(&w.disks[1], 4));
 }
 
-static void a_job_finishes_first(void **state KEDGE_UNUSED)
+static void a_job_finishes_first(void **)
 {
 	build("-,-,-,-", "a on=1");
 	in.nodes[4].has_job = true;
@@ -359,7 +359,7 @@ static void a_job_finishes_first(void **state KEDGE_UNUSED)
 	expect_asleep(1);
 }
 
-static void demands(void **state KEDGE_UNUSED)
+static void demands(void **)
 {
 	build_with_two_asleep();
 	in.load = 2.0F;
@@ -430,7 +430,7 @@ static void disturb(void)
 	set_power(id, true);
 }
 
-static void stays_safe_and_settles(void **state KEDGE_UNUSED)
+static void stays_safe_and_settles(void **)
 {
 	power_offs = wakes = 0;
 	for (unsigned i = 1; i <= SEEDS; i++) {
@@ -450,7 +450,7 @@ static void stays_safe_and_settles(void **state KEDGE_UNUSED)
 }
 
 /* A sleep that is given up does not bring the replicas back. */
-static void an_attempt_costs_no_reserve(void **state KEDGE_UNUSED)
+static void an_attempt_costs_no_reserve(void **)
 {
 	for (unsigned i = 1; i <= 20 * SEEDS; i++) {
 		seed = i;
@@ -475,7 +475,7 @@ static bool has_idle_woken_node(void)
 	return false;
 }
 
-static void no_vm_stays_down_beside_an_idle_woken_node(void **state KEDGE_UNUSED)
+static void no_vm_stays_down_beside_an_idle_woken_node(void **)
 {
 	for (unsigned i = 1; i <= 2 * SEEDS; i++) {
 		node_id_t failed;
@@ -497,7 +497,7 @@ static void no_vm_stays_down_beside_an_idle_woken_node(void **state KEDGE_UNUSED
 }
 
 /* world_settle_replicas() aborts if they keep moving. Nor may they cost a VM the failover that it had. */
-static void replicas_settle_under_any_rules(void **state KEDGE_UNUSED)
+static void replicas_settle_under_any_rules(void **)
 {
 	static const char *const rules[] = {
 		"",        "prefer=fast",  "spread",     "with=g soft", "with=g soft prefer=fast",

@@ -19,7 +19,7 @@
 static struct fixture f;
 static struct deleted_vm vm;
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
@@ -34,19 +34,19 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void earlier_levels_record_nothing(void **state KEDGE_UNUSED)
+static void earlier_levels_record_nothing(void **)
 {
 	APPLY(vm_delete, "till");
 	assert_false(store_deleted_vm(f.s, UUID, &vm));
 }
 
-static void the_record_and_the_kernel_last_as_long_as_the_disk(void **state KEDGE_UNUSED)
+static void the_record_and_the_kernel_last_as_long_as_the_disk(void **)
 {
 	struct store_file file;
 
@@ -75,7 +75,7 @@ static void only_snapshots_keep_an_erasure_without_disks(void **state)
 	}
 }
 
-static void a_standby_does_not_return(void **state KEDGE_UNUSED)
+static void a_standby_does_not_return(void **)
 {
 	APPLY(level, FEATURE_UNDELETE);
 	assert_int_equal(
@@ -85,7 +85,7 @@ static void a_standby_does_not_return(void **state KEDGE_UNUSED)
 	assert_int_equal(store_deleted_check(f.s, &vm, NULL), PROTO_E_CONFLICT);
 }
 
-static void an_erasure_waits_for_its_time_and_for_the_guest(void **state KEDGE_UNUSED)
+static void an_erasure_waits_for_its_time_and_for_the_guest(void **)
 {
 	struct store_vm row;
 
@@ -103,7 +103,7 @@ static void an_erasure_waits_for_its_time_and_for_the_guest(void **state KEDGE_U
 	assert_true(store_deleted_vm(f.s, UUID, &vm) && !vm.disks[0].is_to_be_erased);
 }
 
-static void vms_without_disks_give_way(void **state KEDGE_UNUSED)
+static void vms_without_disks_give_way(void **)
 {
 	struct command_vm_put put = {.name = "other"};
 	size_t n = 0;

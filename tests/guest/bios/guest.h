@@ -18,7 +18,7 @@ void out16(uint32_t port, uint32_t value);
 void out32(uint32_t port, uint32_t value);
 
 /* main.c */
-_Noreturn void guest_main(uint32_t boot_id, const char *cmdline);
+[[noreturn]] void guest_main(uint32_t boot_id, const char *cmdline);
 /* Sleep for one tick. Everything waits here, so the counter and the power button also work while the disk stalls. */
 void guest_yield(void);
 

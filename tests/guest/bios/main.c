@@ -179,7 +179,7 @@ static uint32_t last_line(uint64_t first, uint32_t blocks)
 	return last;
 }
 
-static _Noreturn void write_log(uint32_t pause_ms)
+[[noreturn]] static void write_log(uint32_t pause_ms)
 {
 	uint64_t size = disk_bytes(), blocks = size / BLOCK_BYTES;
 	uint32_t n = last_line(0, blocks < RING_BLOCKS ? (uint32_t)blocks : RING_BLOCKS);

@@ -30,7 +30,7 @@ static void assert_params(const struct arg *args, const char *expected)
 	assert_json(&params, expected);
 }
 
-static void every_kind_is_packed_in_order(void **state KEDGE_UNUSED)
+static void every_kind_is_packed_in_order(void **)
 {
 	struct buf inner = {0};
 	struct unpack u;
@@ -46,7 +46,7 @@ static void every_kind_is_packed_in_order(void **state KEDGE_UNUSED)
 	buf_free(&inner);
 }
 
-static void absent_values_are_omitted_and_not_evaluated(void **state KEDGE_UNUSED)
+static void absent_values_are_omitted_and_not_evaluated(void **)
 {
 	uint64_t count = 0;
 
@@ -57,7 +57,7 @@ static void absent_values_are_omitted_and_not_evaluated(void **state KEDGE_UNUSE
 	assert_int_equal(count, 0);
 }
 
-static void a_request_has_one_map(void **state KEDGE_UNUSED)
+static void a_request_has_one_map(void **)
 {
 	struct buf params = {0}, request = {0};
 
@@ -80,7 +80,7 @@ static void pack_failure(int code, struct buf *ret)
 	pack_end(&p);
 }
 
-static void a_response_has_a_result_or_an_error(void **state KEDGE_UNUSED)
+static void a_response_has_a_result_or_an_error(void **)
 {
 	static const uint8_t success[] = {0x94, 1, 0, 0xc0, 42};
 	struct buf failure = {0};
@@ -113,7 +113,7 @@ static void assert_malformed(const void *response, size_t n)
 	unpack_free(&u);
 }
 
-static void a_malformed_response_is_never_a_success(void **state KEDGE_UNUSED)
+static void a_malformed_response_is_never_a_success(void **)
 {
 	struct buf failure = {0};
 
@@ -126,7 +126,7 @@ static void a_malformed_response_is_never_a_success(void **state KEDGE_UNUSED)
 	buf_free(&failure);
 }
 
-static void only_an_outage_is_transient(void **state KEDGE_UNUSED)
+static void only_an_outage_is_transient(void **)
 {
 #define X(name, code, symbol, exit_code, text) \
 	assert_int_equal(call_is_transient(code), !!strstr("no-leader unknown-outcome timed-out unreachable", symbol));

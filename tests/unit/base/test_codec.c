@@ -15,7 +15,7 @@
 
 #define BYTES 300
 
-static void encodings_match_others_and_round_trip(void **state KEDGE_UNUSED)
+static void encodings_match_others_and_round_trip(void **)
 {
 	for (size_t n = 0; n <= BYTES; n++) {
 		char text[2 * BYTES + 1], hex[sizeof text] = "", base64[sizeof text] = "";
@@ -41,7 +41,7 @@ static void encodings_match_others_and_round_trip(void **state KEDGE_UNUSED)
 	}
 }
 
-static void invalid_text_changes_nothing(void **state KEDGE_UNUSED)
+static void invalid_text_changes_nothing(void **)
 {
 	static const char *const invalid[] = {
 		"a", "abc", "AB", "0g", "a===", "====", "a=aa", "aaaaaa a", "aa-_", "aaa\xff"};
@@ -57,7 +57,7 @@ static void invalid_text_changes_nothing(void **state KEDGE_UNUSED)
 	buf_free(&decoded);
 }
 
-static void forms_and_hashes_have_known_values(void **state KEDGE_UNUSED)
+static void forms_and_hashes_have_known_values(void **)
 {
 	struct buf form = {0};
 
@@ -69,7 +69,7 @@ static void forms_and_hashes_have_known_values(void **state KEDGE_UNUSED)
 	assert_int_equal(fnv32("foobar", 6), 0xbf9cf968U);
 }
 
-static void dates_round_trip_and_must_exist(void **state KEDGE_UNUSED)
+static void dates_round_trip_and_must_exist(void **)
 {
 	char text[32];
 	usec_t parsed;
@@ -87,7 +87,7 @@ static void dates_round_trip_and_must_exist(void **state KEDGE_UNUSED)
 	assert_false(date_parse_rfc3339("1970-01-01T02:00:01", &parsed));
 }
 
-static void backoff_doubles_without_overflow(void **state KEDGE_UNUSED)
+static void backoff_doubles_without_overflow(void **)
 {
 	for (uint64_t max = 3; max < 200; max++)
 		for (uint64_t n = 0, expected = 3, previous = 0; n < 130; n++) {

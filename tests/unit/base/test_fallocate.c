@@ -25,7 +25,7 @@ static int allocate(const char *path, off_t bytes)
 	return error;
 }
 
-static void another_file_system_leaves_the_reserve_alone(void **state KEDGE_UNUSED)
+static void another_file_system_leaves_the_reserve_alone(void **)
 {
 	struct stat st;
 

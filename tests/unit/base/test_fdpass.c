@@ -196,7 +196,7 @@ static void any_length_up_to_a_bound_is_taken(void **state)
 	assert_int_equal(fd, 77);
 }
 
-static void errors_are_passed_on(void **state KEDGE_UNUSED)
+static void errors_are_passed_on(void **)
 {
 	char text[4];
 	int fd;

@@ -61,7 +61,7 @@ static void *start_many(void *ctx)
 	return NULL;
 }
 
-static void helpers_of_several_threads_inherit_nothing(void **state KEDGE_UNUSED)
+static void helpers_of_several_threads_inherit_nothing(void **)
 {
 	int inheritable = open("/dev/null", O_RDONLY);
 	_Atomic int confined = 0;
@@ -77,7 +77,7 @@ static void helpers_of_several_threads_inherit_nothing(void **state KEDGE_UNUSED
 	(void)close(inheritable);
 }
 
-static void descriptors_can_trade_places(void **state KEDGE_UNUSED)
+static void descriptors_can_trade_places(void **)
 {
 	const struct spawn s = {.argv = SHELL("[ /dev/fd/3 -ef /dev/full ] && [ /dev/fd/4 -ef /dev/zero ]"),
 				.fds = {[3] = SPAWN_FD(4), [4] = SPAWN_FD(3)}};
@@ -89,7 +89,7 @@ static void descriptors_can_trade_places(void **state KEDGE_UNUSED)
 	closefrom(3);
 }
 
-static void failures_are_distinguished(void **state KEDGE_UNUSED)
+static void failures_are_distinguished(void **)
 {
 	assert_int_equal(spawn_run(&(struct spawn){.argv = SHELL("exit 7")}), 7);
 	assert_int_equal(spawn_run(&(struct spawn){.argv = SHELL("kill $$")}), -ECHILD);
@@ -100,7 +100,7 @@ static void failures_are_distinguished(void **state KEDGE_UNUSED)
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
 }
 
-static void waiting_ends_at_the_deadline_or_when_cancelled(void **state KEDGE_UNUSED)
+static void waiting_ends_at_the_deadline_or_when_cancelled(void **)
 {
 	struct pollfd never = {.fd = -1};
 	_Atomic bool cancel = true;
@@ -109,7 +109,7 @@ static void waiting_ends_at_the_deadline_or_when_cancelled(void **state KEDGE_UN
 	assert_int_equal(helper_poll(&never, 1, UINT64_MAX, &cancel), -ECANCELED);
 }
 
-static void only_vital_programs_keep_the_oom_protection(void **state KEDGE_UNUSED)
+static void only_vital_programs_keep_the_oom_protection(void **)
 {
 	struct spawn s = {.argv = SHELL("exit $((0 - $(cat /proc/self/oom_score_adj)))")};
 	int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);

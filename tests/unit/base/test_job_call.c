@@ -28,8 +28,7 @@ static struct {
 	void *ctx;
 } sent;
 
-static void send_cb(const struct caller *caller, const char *method KEDGE_UNUSED, const struct buf *params KEDGE_UNUSED,
-		    reply_fn done, void *ctx)
+static void send_cb(const struct caller *caller, const char *, const struct buf *, reply_fn done, void *ctx)
 {
 	assert_true(caller->is_raw);
 	sent.count++;
@@ -86,7 +85,7 @@ static int finish(struct job *j)
 	return j->rc;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	assert_int_equal(uv_loop_init(&loop), 0);
 	gate = job_gate_open(&loop);
@@ -94,7 +93,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	if (loop.active_handles > 0)
 		job_gate_close(gate);
@@ -104,7 +103,7 @@ static int tear_down(void **state KEDGE_UNUSED)
 	return uv_loop_close(&loop);
 }
 
-static void a_request_is_sent_once_and_its_response_returned(void **state KEDGE_UNUSED)
+static void a_request_is_sent_once_and_its_response_returned(void **)
 {
 	struct job j;
 
@@ -125,7 +124,7 @@ static void a_request_is_sent_once_and_its_response_returned(void **state KEDGE_
 	assert_int_equal(j.result, 0);
 }
 
-static void the_response_to_an_abandoned_request_is_not_taken_for_the_next(void **state KEDGE_UNUSED)
+static void the_response_to_an_abandoned_request_is_not_taken_for_the_next(void **)
 {
 	struct job j;
 
@@ -145,7 +144,7 @@ static void the_response_to_an_abandoned_request_is_not_taken_for_the_next(void 
 	assert_int_equal(j.result, 2);
 }
 
-static void closing_ends_present_and_later_calls(void **state KEDGE_UNUSED)
+static void closing_ends_present_and_later_calls(void **)
 {
 	struct job j;
 

@@ -21,12 +21,12 @@
 static char dir[64];
 static bool knows;
 
-bool node_knows(const struct node *n KEDGE_UNUSED)
+bool node_knows(const struct node *)
 {
 	return knows;
 }
 
-const struct store_vm *node_find_vm(const struct node *n KEDGE_UNUSED, const char *name)
+const struct store_vm *node_find_vm(const struct node *, const char *name)
 {
 	static const struct store_vm vm;
 
@@ -68,7 +68,7 @@ static void look(void)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	(void)snprintf(dir, sizeof dir, "/tmp/kedge-logs-XXXXXX");
 	if (!mkdtemp(dir) || file_make_folder(path_of("console"), 0700, NULL) < 0)
@@ -77,7 +77,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return file_make_folder(path_of("libvirt/log/qemu"), 0700, NULL);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	static const char *const files[] = {
 		"console/here.log",   "console/here.log.1",        "console/here.sock",        "console/gone.log",
@@ -92,7 +92,7 @@ static int tear_down(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static void long_ones_are_cut(void **state KEDGE_UNUSED)
+static void long_ones_are_cut(void **)
 {
 	write_log("console/here.log", LONG_BYTES);
 	write_log("libvirt/log/qemu/here.log", 1000);
@@ -102,7 +102,7 @@ static void long_ones_are_cut(void **state KEDGE_UNUSED)
 	assert_int_equal(size_of("libvirt/log/qemu/here.log"), 1000);
 }
 
-static void they_go_with_their_vm(void **state KEDGE_UNUSED)
+static void they_go_with_their_vm(void **)
 {
 	write_log("console/here.log", 4);
 	write_log("console/here.sock", 4);
@@ -129,7 +129,7 @@ static void say(const char *file, const char *text)
 	assert_int_equal(close(fd), 0);
 }
 
-static void old_logs_are_moved_once(void **state KEDGE_UNUSED)
+static void old_logs_are_moved_once(void **)
 {
 	struct buf moved = {0}, left = {0};
 	char memory[128];

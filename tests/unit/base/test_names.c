@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-static void a_name_is_exact_or_ends_in_a_hash(void **state KEDGE_UNUSED)
+static void a_name_is_exact_or_ends_in_a_hash(void **)
 {
 	char a[NAME_BYTES_MAX], b[NAME_BYTES_MAX];
 
@@ -31,7 +31,7 @@ static void a_name_is_exact_or_ends_in_a_hash(void **state KEDGE_UNUSED)
 	assert_string_equal(b, "0000000000-dc4c8601ec8c");
 }
 
-static void each_vm_has_a_host_name_of_its_own(void **state KEDGE_UNUSED)
+static void each_vm_has_a_host_name_of_its_own(void **)
 {
 	static const struct lan_given given[] = {
 		{"DB-1", "shop", "m1", .address = "a1"},   {"db.1", "shop", "m2", .address = "a2"},
@@ -50,7 +50,7 @@ static void each_vm_has_a_host_name_of_its_own(void **state KEDGE_UNUSED)
 	buf_free(&hosts);
 }
 
-static void an_alias_is_shared_but_takes_no_host_name(void **state KEDGE_UNUSED)
+static void an_alias_is_shared_but_takes_no_host_name(void **)
 {
 	static const struct lan_given given[] = {{"a", "shop", "m1", "a1", .aliases = {"DB", "web_app"}},
 						 {"db", "shop", "m2", "a2", .aliases = {"web_app"}},
@@ -63,7 +63,7 @@ static void an_alias_is_shared_but_takes_no_host_name(void **state KEDGE_UNUSED)
 	buf_free(&hosts);
 }
 
-static void a_masked_text_is_one_line_of_utf8(void **state KEDGE_UNUSED)
+static void a_masked_text_is_one_line_of_utf8(void **)
 {
 	char text[] = "/\xc3\xa4\n \xc3 \xc2\x9b.";
 
@@ -71,7 +71,7 @@ static void a_masked_text_is_one_line_of_utf8(void **state KEDGE_UNUSED)
 	assert_string_equal(text, "/\xc3\xa4? ? ??.");
 }
 
-static void a_secret_is_masked_in_each_encoding(void **state KEDGE_UNUSED)
+static void a_secret_is_masked_in_each_encoding(void **)
 {
 	static const struct {
 		const char *secret, *quoted;
@@ -102,7 +102,7 @@ static void a_secret_is_masked_in_each_encoding(void **state KEDGE_UNUSED)
 	}
 }
 
-static void only_a_response_has_texts_longer_than_a_frame(void **state KEDGE_UNUSED)
+static void only_a_response_has_texts_longer_than_a_frame(void **)
 {
 	static const uint8_t head[] = {0xdb, 0, 0x80, 0, 0};
 	struct unpack_progress request = {.values_max = REQUEST_VALUES_MAX};
@@ -112,7 +112,7 @@ static void only_a_response_has_texts_longer_than_a_frame(void **state KEDGE_UNU
 	assert_int_equal(unpack_scan_on(&request, head, sizeof head, &used), -EBADMSG);
 }
 
-static void a_cut_character_is_masked_only_in_strings(void **state KEDGE_UNUSED)
+static void a_cut_character_is_masked_only_in_strings(void **)
 {
 	uint8_t packed[] = {0x93, 0xcc, 0xa1, 0xc4, 1, 0xc3, 0xa3, 0xc3, 0xa4, 0xc3};
 
@@ -120,7 +120,7 @@ static void a_cut_character_is_masked_only_in_strings(void **state KEDGE_UNUSED)
 	assert_memory_equal(packed, "\x93\xcc\xa1\xc4\x01\xc3\xa3\xc3\xa4?", sizeof packed);
 }
 
-static void the_disks_of_a_vm_differ_in_their_serial_numbers(void **state KEDGE_UNUSED)
+static void the_disks_of_a_vm_differ_in_their_serial_numbers(void **)
 {
 	struct disk_name disks[] = {{.volume = "db.postgres-data-volume-1", .vm = "db"},
 				    {.volume = "db.postgres-data-volume-2", .vm = "db"},

@@ -34,7 +34,7 @@ static void assert_heard(int fd, const char *what)
 	assert_string_equal(text, what);
 }
 
-static void it_says_what_it_is_asked_for(void **state KEDGE_UNUSED)
+static void it_says_what_it_is_asked_for(void **)
 {
 	char name[64], too_long[200];
 	int fd = listen_as(name);
@@ -79,7 +79,7 @@ static usec_t run_loop(int fd, unsigned seconds, unsigned gap_ms)
 	return timeout;
 }
 
-static void the_timeout_is_short_only_on_a_responsive_host(void **state KEDGE_UNUSED)
+static void the_timeout_is_short_only_on_a_responsive_host(void **)
 {
 	char name[64];
 	int fd = listen_as(name);

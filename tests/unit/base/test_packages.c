@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void versions_are_in_the_order_of_dpkg(void **state KEDGE_UNUSED)
+static void versions_are_in_the_order_of_dpkg(void **)
 {
 	static const char *const v[] = {"1.0~rc1-1",      "1.0",    "1.0-1~deb12u1", "1.0-1",  "1.0-1+deb12u9",
 					"1.0-1+deb12u10", "1.0a-1", "1.0+dfsg-1",    "1.01-1", "1.2",
@@ -21,7 +21,7 @@ static void versions_are_in_the_order_of_dpkg(void **state KEDGE_UNUSED)
 			assert_int_equal(versions_compare(v[i], v[k]) < 0, i < k);
 }
 
-static void only_a_fix_of_the_same_branch_counts(void **state KEDGE_UNUSED)
+static void only_a_fix_of_the_same_branch_counts(void **)
 {
 	static const char *const cases[][3] = {{"a", "2-1+deb12u4", "2-1+deb12u3"},
 					       {"a", "2-1+deb12u1", "2-1+deb12u1"},
@@ -39,7 +39,7 @@ static void only_a_fix_of_the_same_branch_counts(void **state KEDGE_UNUSED)
 	json_decref(index);
 }
 
-static void the_running_kernel_counts(void **state KEDGE_UNUSED)
+static void the_running_kernel_counts(void **)
 {
 	static const char status[] =
 		"Package: linux-image-6.1.0-3\nStatus: install ok installed\nSource: linux-signed-amd64 "

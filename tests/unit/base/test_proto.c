@@ -26,7 +26,7 @@ static uint64_t next(uint64_t *x)
 	return *x;
 }
 
-static void a_move_comes_back_as_it_was(void **state KEDGE_UNUSED)
+static void a_move_comes_back_as_it_was(void **)
 {
 	struct command_move in = {.vm = "till-7", .to = 3, .gen = UINT64_MAX, .failed = true, .reason = "why"}, out;
 	struct buf b = {0};
@@ -44,7 +44,7 @@ static void a_move_comes_back_as_it_was(void **state KEDGE_UNUSED)
 	buf_free(&b);
 }
 
-static void text_that_does_not_fit_is_refused(void **state KEDGE_UNUSED)
+static void text_that_does_not_fit_is_refused(void **)
 {
 	char name[NAME_BYTES_MAX + 1];
 	struct command_vm_delete out;
@@ -63,7 +63,7 @@ static void text_that_does_not_fit_is_refused(void **state KEDGE_UNUSED)
 }
 
 /* A newer writer's fields are skipped, an older one's missing fields are zero. */
-static void releases_understand_each_other(void **state KEDGE_UNUSED)
+static void releases_understand_each_other(void **)
 {
 	struct command_vm_want out;
 	struct buf b = {0};
@@ -90,7 +90,7 @@ static void releases_understand_each_other(void **state KEDGE_UNUSED)
 	buf_free(&b);
 }
 
-static void lengths_are_not_believed(void **state KEDGE_UNUSED)
+static void lengths_are_not_believed(void **)
 {
 	static const uint8_t lies[][6] = {
 		{0xdd, 0xff, 0xff, 0xff, 0xff, 0x00}, /* an array of 4 G elements */
@@ -106,7 +106,7 @@ static void lengths_are_not_believed(void **state KEDGE_UNUSED)
 	}
 }
 
-static void nesting_has_an_end(void **state KEDGE_UNUSED)
+static void nesting_has_an_end(void **)
 {
 	uint8_t deep[100000];
 	size_t used;
@@ -116,7 +116,7 @@ static void nesting_has_an_end(void **state KEDGE_UNUSED)
 }
 
 /* Every byte by itself, as the slowest writer sends them. What was read is spoilt: to read it again would fail. */
-static void a_scan_goes_on_where_it_stopped(void **state KEDGE_UNUSED)
+static void a_scan_goes_on_where_it_stopped(void **)
 {
 	struct unpack_progress seen = {0};
 	struct buf b = {0};
@@ -144,7 +144,7 @@ static void a_scan_goes_on_where_it_stopped(void **state KEDGE_UNUSED)
 }
 
 /* Random bytes, and good messages with random bytes changed: an answer, never a crash (run with sanitizers too). */
-static void garbage_is_survived(void **state KEDGE_UNUSED)
+static void garbage_is_survived(void **)
 {
 	uint64_t x = 88172645463325252ULL;
 	uint8_t bytes[256];
@@ -177,7 +177,7 @@ static void garbage_is_survived(void **state KEDGE_UNUSED)
 	assert_true(read > 0); /* the control: some are still messages */
 }
 
-static void a_message_has_any_number_of_fields(void **state KEDGE_UNUSED)
+static void a_message_has_any_number_of_fields(void **)
 {
 	uint64_t sent[64], got[64];
 	struct message_field fields[64];
@@ -194,7 +194,7 @@ static void a_message_has_any_number_of_fields(void **state KEDGE_UNUSED)
 	buf_free(&b);
 }
 
-static void every_form_is_read_as_msgpack_reads_it(void **state KEDGE_UNUSED)
+static void every_form_is_read_as_msgpack_reads_it(void **)
 {
 	for (unsigned i = 0; i < 5 * 0x10000; i++) {
 		const uint8_t bytes[300] = {0x93, 1, 1, (uint8_t)(i >> 8), (uint8_t)i, 1, 'x'};

@@ -120,7 +120,7 @@ static void print_subjects(struct buf *page)
 	}
 }
 
-static void alerts_page_is_current(void **state KEDGE_UNUSED)
+static void alerts_page_is_current(void **)
 {
 	struct buf page = {0};
 
@@ -141,7 +141,7 @@ static void alerts_page_is_current(void **state KEDGE_UNUSED)
 	buf_free(&page);
 }
 
-static void alerts_are_unique_and_fit_the_longest_name(void **state KEDGE_UNUSED)
+static void alerts_are_unique_and_fit_the_longest_name(void **)
 {
 	char name[NAME_BYTES_MAX] = "", key[ALERT_KEY_BYTES_MAX], remedy[ALERT_REMEDY_BYTES_MAX];
 
@@ -164,7 +164,7 @@ static void alerts_are_unique_and_fit_the_longest_name(void **state KEDGE_UNUSED
 	assert_ptr_equal(alert_code_of_key("download:n1"), NULL);
 }
 
-static void configuration_page_is_current(void **state KEDGE_UNUSED)
+static void configuration_page_is_current(void **)
 {
 	const char *section = "";
 	struct buf page = {0};
@@ -209,7 +209,7 @@ static void load(const struct buf *text, struct config *ret)
 		fail_msg("%s", e.text);
 }
 
-static void documented_defaults_change_nothing(void **state KEDGE_UNUSED)
+static void documented_defaults_change_nothing(void **)
 {
 	struct config implicit, documented;
 	struct buf text = {0};

@@ -18,7 +18,7 @@
 #define SAVE     50
 #define START    900
 
-static void worst_case_is_under_the_goal(void **state KEDGE_UNUSED)
+static void worst_case_is_under_the_goal(void **)
 {
 	unsigned takeover = (unsigned)(timing_lan.takeover / USEC_PER_MS);
 	unsigned lease_out = INFLIGHT + takeover;
@@ -37,7 +37,7 @@ static void worst_case_is_under_the_goal(void **state KEDGE_UNUSED)
 	assert_true(at < 4000);
 }
 
-static void takeover_covers_the_slowest_clock(void **state KEDGE_UNUSED)
+static void takeover_covers_the_slowest_clock(void **)
 {
 	struct timing t = timing_lan;
 	double d = t.drift_ppm / 1e6;
@@ -51,7 +51,7 @@ static void takeover_covers_the_slowest_clock(void **state KEDGE_UNUSED)
 	assert_false(timing_is_safe(&t));
 }
 
-static void usual_election_freezes_nobody(void **state KEDGE_UNUSED)
+static void usual_election_freezes_nobody(void **)
 {
 	unsigned lease = TIMING_GUARDED_MS(LAN_LEASE_MS), lost = (lease - LAN_G_MS) / LAN_RENEW_MS - 1;
 
@@ -59,7 +59,7 @@ static void usual_election_freezes_nobody(void **state KEDGE_UNUSED)
 	assert_true(lease >= LAN_RENEW_MS + LAN_G_MS + 640 + LAN_HEARTBEAT_MS + LAN_BARRIER_MS + LAN_G_MS);
 }
 
-static void profiles_are_found_by_name(void **state KEDGE_UNUSED)
+static void profiles_are_found_by_name(void **)
 {
 	assert_ptr_equal(timing_by_name("lan"), &timing_lan);
 	assert_null(timing_by_name("moon"));

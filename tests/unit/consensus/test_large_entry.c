@@ -22,16 +22,16 @@ static struct {
 	unsigned proposed, done, vms, forked_turns;
 } f;
 
-static void ignore_cb(void *ctx KEDGE_UNUSED)
+static void ignore_cb(void *)
 {
 }
 
-static void fatal_cb(void *ctx KEDGE_UNUSED, const char *why)
+static void fatal_cb(void *, const char *why)
 {
 	fail_msg("%s", why);
 }
 
-static void done_cb(void *ctx KEDGE_UNUSED, int status, const struct store_result *result)
+static void done_cb(void *, int status, const struct store_result *result)
 {
 	f.done += status == 0 && result->code == 0;
 }
@@ -111,7 +111,7 @@ static void rebuild_from_the_log(void)
 	start();
 }
 
-static void entries_stay_atomic_and_ordered(void **state KEDGE_UNUSED)
+static void entries_stay_atomic_and_ordered(void **)
 {
 	uint64_t hash;
 
@@ -125,7 +125,7 @@ static void entries_stay_atomic_and_ordered(void **state KEDGE_UNUSED)
 	assert_int_equal(store_hash(f.store), hash);
 }
 
-static void a_stop_during_the_work_loses_nothing(void **state KEDGE_UNUSED)
+static void a_stop_during_the_work_loses_nothing(void **)
 {
 	propose_pairs(5);
 	while (!f.c->own_snapshot)
@@ -134,7 +134,7 @@ static void a_stop_during_the_work_loses_nothing(void **state KEDGE_UNUSED)
 	assert_true(store_count_vms(f.store) > LARGE);
 }
 
-static int setup(void **state KEDGE_UNUSED)
+static int setup(void **)
 {
 	f.proposed = f.done = f.vms = f.forked_turns = 0;
 	(void)snprintf(f.dir, sizeof f.dir, "/tmp/kedge-large-XXXXXX");
@@ -145,7 +145,7 @@ static int setup(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state KEDGE_UNUSED)
+static int teardown(void **)
 {
 	stop();
 	assert_int_equal(uv_loop_close(&f.loop), 0);

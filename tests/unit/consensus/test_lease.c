@@ -16,7 +16,7 @@ static struct consensus_view raft;
 static struct lease_leader leader;
 static struct lease_voter self;
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	memset(&raft, 0, sizeof raft);
 	raft.term = 5;
@@ -64,7 +64,7 @@ static bool grant(struct peer_lease_grant *ret)
 	return lease_leader_grant(&leader, &raft, 1, &to, ret) && to == 2;
 }
 
-static void l1_counts_from_the_send(void **state KEDGE_UNUSED)
+static void l1_counts_from_the_send(void **)
 {
 	struct peer_lease_grant g = {.term = 1};
 	struct peer_lease_req req;
@@ -80,7 +80,7 @@ static void l1_counts_from_the_send(void **state KEDGE_UNUSED)
 	assert_false(lease_node_grant(&node, &g, T0 + USEC_PER_SEC, &deadline)); /* L3: doubled */
 }
 
-static void l2_l3_refuse_what_is_not_mine_or_late(void **state KEDGE_UNUSED)
+static void l2_l3_refuse_what_is_not_mine_or_late(void **)
 {
 	struct peer_lease_grant g = {.term = 3};
 	struct peer_lease_req first, second;
@@ -101,7 +101,7 @@ static void l2_l3_refuse_what_is_not_mine_or_late(void **state KEDGE_UNUSED)
 	assert_false(lease_node_grant(&node, &g, T0 + USEC_PER_SEC, &deadline));
 }
 
-static void l4_needs_a_majority_after_the_request(void **state KEDGE_UNUSED)
+static void l4_needs_a_majority_after_the_request(void **)
 {
 	struct peer_lease_round before, after;
 	struct peer_lease_req req = {.session = 9, .num = 1};
@@ -123,7 +123,7 @@ static void l4_needs_a_majority_after_the_request(void **state KEDGE_UNUSED)
 	assert_int_equal(g.index, 40); /* L6: the last index, not the commit index */
 }
 
-static void l5_nothing_before_the_barrier(void **state KEDGE_UNUSED)
+static void l5_nothing_before_the_barrier(void **)
 {
 	struct peer_lease_round round;
 	struct peer_lease_grant g;
@@ -140,7 +140,7 @@ static void l5_nothing_before_the_barrier(void **state KEDGE_UNUSED)
 	assert_true(may_take(2, T0 + 100 * USEC_PER_SEC));
 }
 
-static void l6_needs_a_grant_of_this_session_and_its_index(void **state KEDGE_UNUSED)
+static void l6_needs_a_grant_of_this_session_and_its_index(void **)
 {
 	struct peer_lease_grant g = {.term = 1, .index = 40};
 	struct peer_lease_req req;
@@ -157,7 +157,7 @@ static void l6_needs_a_grant_of_this_session_and_its_index(void **state KEDGE_UN
 	assert_true(lease_node_knows(&node, 40));
 }
 
-static void l8_l9_a_new_leader_waits(void **state KEDGE_UNUSED)
+static void l8_l9_a_new_leader_waits(void **)
 {
 	lead(T0);
 	assert_false(may_take(2, T0 + timing_lan.takeover - 1));
@@ -166,7 +166,7 @@ static void l8_l9_a_new_leader_waits(void **state KEDGE_UNUSED)
 	assert_false(may_take(2, T0 + timing_lan.takeover));
 }
 
-static void l9_ages_of_a_majority_shorten_the_wait(void **state KEDGE_UNUSED)
+static void l9_ages_of_a_majority_shorten_the_wait(void **)
 {
 	struct peer_lease_age age = {.term = 5, .age = timing_lan.takeover - timing_lan.hear - 200 * USEC_PER_MS};
 
@@ -177,7 +177,7 @@ static void l9_ages_of_a_majority_shorten_the_wait(void **state KEDGE_UNUSED)
 }
 
 /* All links were down for long: every lease is over, but the nodes live, and theirs may be the link that comes last. */
-static void a_new_leader_hears_first(void **state KEDGE_UNUSED)
+static void a_new_leader_hears_first(void **)
 {
 	struct peer_lease_age age = {.term = 5, .age = 60 * USEC_PER_SEC};
 
@@ -189,7 +189,7 @@ static void a_new_leader_hears_first(void **state KEDGE_UNUSED)
 }
 
 /* A short absence is the usual one of an election, and the time to hear hides behind TAKEOVER. */
-static void after_a_usual_election_the_wait_is_shorter(void **state KEDGE_UNUSED)
+static void after_a_usual_election_the_wait_is_shorter(void **)
 {
 	struct peer_lease_age age = {.term = 5, .age = timing_lan.takeover - 1};
 
@@ -201,7 +201,7 @@ static void after_a_usual_election_the_wait_is_shorter(void **state KEDGE_UNUSED
 }
 
 /* It stood still, or its links were down, and raft did not depose it: it knows no more than a new one. */
-static void a_leader_without_a_majority_takes_nothing(void **state KEDGE_UNUSED)
+static void a_leader_without_a_majority_takes_nothing(void **)
 {
 	usec_t at = T0 + 60 * USEC_PER_SEC;
 
@@ -215,7 +215,7 @@ static void a_leader_without_a_majority_takes_nothing(void **state KEDGE_UNUSED)
 	assert_true(may_take(2, at + timing_lan.hear_outage));
 }
 
-static void a_node_heard_after_the_outage_has_the_usual_wait(void **state KEDGE_UNUSED)
+static void a_node_heard_after_the_outage_has_the_usual_wait(void **)
 {
 	usec_t at = T0 + 60 * USEC_PER_SEC;
 
@@ -226,7 +226,7 @@ static void a_node_heard_after_the_outage_has_the_usual_wait(void **state KEDGE_
 	assert_true(may_take(2, at + timing_lan.takeover));
 }
 
-static void a_voter_answers_its_own_term_only(void **state KEDGE_UNUSED)
+static void a_voter_answers_its_own_term_only(void **)
 {
 	struct peer_lease_round ping = {.term = 4, .round = 1};
 

@@ -30,18 +30,18 @@ static void shell(const char *script)
 	assert_int_equal(system(line), 0);
 }
 
-static void fatal_cb(void *ctx KEDGE_UNUSED, const char *why KEDGE_UNUSED)
+static void fatal_cb(void *, const char *)
 {
 	abort();
 }
 
-static void append_cb(struct raft_io_append *req KEDGE_UNUSED, int status)
+static void append_cb(struct raft_io_append *, int status)
 {
 	CHECK(status == 0);
 	is_done = true;
 }
 
-static void put_cb(struct raft_io_snapshot_put *req KEDGE_UNUSED, int status)
+static void put_cb(struct raft_io_snapshot_put *, int status)
 {
 	append_cb(NULL, status);
 }
@@ -137,7 +137,7 @@ static void expect(enum integrity_verdict verdict, const char *const *scripts, s
 	}
 }
 
-static void a_torn_tail_is_no_damage(void **state KEDGE_UNUSED)
+static void a_torn_tail_is_no_damage(void **)
 {
 	static const char *const scripts[] = {
 		"true",
@@ -154,7 +154,7 @@ static void a_torn_tail_is_no_damage(void **state KEDGE_UNUSED)
 	expect(INTEGRITY_OK, scripts, ARRAY_LEN(scripts));
 }
 
-static void lost_entries_are_detected(void **state KEDGE_UNUSED)
+static void lost_entries_are_detected(void **)
 {
 	static const char *const scripts[] = {
 		"poke $open 0",
@@ -183,7 +183,7 @@ static void lost_entries_are_detected(void **state KEDGE_UNUSED)
 	expect(INTEGRITY_ENTRIES_LOST, scripts, ARRAY_LEN(scripts));
 }
 
-static void a_lost_vote_is_detected(void **state KEDGE_UNUSED)
+static void a_lost_vote_is_detected(void **)
 {
 	static const char *const scripts[] = {
 		"rm metadata2",           "rm metadata?",      "rm metadata? ../mark", ": >metadata2",
@@ -195,7 +195,7 @@ static void a_lost_vote_is_detected(void **state KEDGE_UNUSED)
 }
 
 /* Any byte of any file except the metadata is either unused or protected. */
-static void random_damage_never_shortens_the_log_silently(void **state KEDGE_UNUSED)
+static void random_damage_never_shortens_the_log_silently(void **)
 {
 	static const char *const files[] = {"$(grep -l entry open-*)", "0*", "snapshot-*[0-9]", "snapshot-*.meta"};
 	unsigned seed = 1;
@@ -236,7 +236,7 @@ static void install(void)
 	append(2, 2);
 }
 
-static void a_log_may_become_shorter(void **state KEDGE_UNUSED)
+static void a_log_may_become_shorter(void **)
 {
 	void (*const ways[])(void) = {truncate_only, truncate_during_append, install};
 
@@ -248,7 +248,7 @@ static void a_log_may_become_shorter(void **state KEDGE_UNUSED)
 	}
 }
 
-static void an_upgrade_accepts_a_state_ahead_of_its_log(void **state KEDGE_UNUSED)
+static void an_upgrade_accepts_a_state_ahead_of_its_log(void **)
 {
 	struct store_result result;
 	struct buf entry = {0};

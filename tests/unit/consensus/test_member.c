@@ -48,7 +48,7 @@ enum change { TAKEOVER, COLD, COLD_SILENT, FORCE, REMOVE, ADD, JOIN, LEAVE, CHAN
 static struct fixture f;
 static char folder[] = "/dev/shm/kedge-member-XXXXXX", file[64];
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	struct command_genesis g = {.cluster = "c1", .name = "kedge"};
 	struct command_volume_create c = {.id = ID, .name = "disk", .size = SIZE, .replicas = 3, .nodes = {1}};
@@ -71,7 +71,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	char lock[80];
 
@@ -161,7 +161,7 @@ static bool store_allows(const struct row *row, enum change change, uint32_t nod
 
 /* ---- static mode ---- */
 
-static int put_static(void *ctx, struct static_store *s, struct err *e KEDGE_UNUSED)
+static int put_static(void *ctx, struct static_store *s, struct err *)
 {
 	const struct row *row = ctx;
 	struct static_volume *v = &s->volumes[0];
@@ -241,7 +241,7 @@ static void check(struct row *row, enum change change, uint32_t node)
 		assert_int_equal(static_allows(row, change, node), allowed);
 }
 
-static void all_go_by_the_table(void **state KEDGE_UNUSED)
+static void all_go_by_the_table(void **)
 {
 	struct row row = {.n = 1};
 

@@ -138,7 +138,7 @@ static void done_cb(void *ctx, int status, const struct store_result *result)
 
 /* ---- the node ---- */
 
-static void nothing(struct uv_timer_s *t KEDGE_UNUSED)
+static void nothing(struct uv_timer_s *)
 {
 }
 

@@ -356,7 +356,7 @@ static void too_few_may_vote(void **state)
 	assert_true(s->state == SELF_BACK && s->history == 0);
 }
 
-static void a_single_node_goes_on(void **state KEDGE_UNUSED)
+static void a_single_node_goes_on(void **)
 {
 	struct self *s = xcalloc(1, sizeof *s);
 

@@ -43,7 +43,7 @@ static bool step(node_id_t n)
 	return self_step(&node[n], node[n].now + 1, false, false);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	for (node_id_t n = 1; n <= NODES; n++) {
 		self_init(&node[n], n);
@@ -63,7 +63,7 @@ static void begin_on(node_id_t n)
 	restart(n);
 }
 
-static void the_best_log_restarts_once_all_agree(void **state KEDGE_UNUSED)
+static void the_best_log_restarts_once_all_agree(void **)
 {
 	begin_on(3);
 	assert_int_equal(self_admits(&node[3], 1), NET_REFUSED_HELD);
@@ -84,7 +84,7 @@ static void the_best_log_restarts_once_all_agree(void **state KEDGE_UNUSED)
 	assert_string_equal(node[4].recovery.requester, "otto");
 }
 
-static void a_node_with_a_leader_ignores_the_invitation(void **state KEDGE_UNUSED)
+static void a_node_with_a_leader_ignores_the_invitation(void **)
 {
 	begin_on(3);
 	self_invite(&node[3]);
@@ -93,7 +93,7 @@ static void a_node_with_a_leader_ignores_the_invitation(void **state KEDGE_UNUSE
 	assert_false(self_is_held(&node[4]));
 }
 
-static void different_survivors_do_not_agree(void **state KEDGE_UNUSED)
+static void different_survivors_do_not_agree(void **)
 {
 	begin_on(4);
 	self_recover(&node[3], SURVIVORS | node_set_of(2), "otto");
@@ -104,7 +104,7 @@ static void different_survivors_do_not_agree(void **state KEDGE_UNUSED)
 	assert_true(node[4].recovery.survivors == SURVIVORS);
 }
 
-static void the_roster_refuses_former_numbers(void **state KEDGE_UNUSED)
+static void the_roster_refuses_former_numbers(void **)
 {
 	const uint32_t numbers[NODES_MAX + 1] = {[1] = 1, [2] = 2 + NODES_MAX, [4] = 4};
 
@@ -121,7 +121,7 @@ static void the_roster_refuses_former_numbers(void **state KEDGE_UNUSED)
 	assert_int_equal(self_admits(&node[1], 4), NET_REFUSED_REMOVED);
 }
 
-static void a_removed_node_never_resumes(void **state KEDGE_UNUSED)
+static void a_removed_node_never_resumes(void **)
 {
 	self_removed(&node[1]);
 	assert_true(step(1));

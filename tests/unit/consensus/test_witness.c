@@ -13,7 +13,7 @@
 
 #define BOX_BYTES 64 /* of the helper's command */
 
-static void a_changed_command_is_refused(void **state KEDGE_UNUSED)
+static void a_changed_command_is_refused(void **)
 {
 	struct buf frame = {0};
 
@@ -28,7 +28,7 @@ static void a_changed_command_is_refused(void **state KEDGE_UNUSED)
 	buf_free(&frame);
 }
 
-static void a_changed_snapshot_is_refused(void **state KEDGE_UNUSED)
+static void a_changed_snapshot_is_refused(void **)
 {
 	struct buf frame = {0};
 
@@ -40,7 +40,7 @@ static void a_changed_snapshot_is_refused(void **state KEDGE_UNUSED)
 	buf_free(&frame);
 }
 
-static void another_key_is_refused(void **state KEDGE_UNUSED)
+static void another_key_is_refused(void **)
 {
 	for (int is_snapshot = 0; is_snapshot < 2; is_snapshot++) {
 		struct buf frame = {0};
@@ -51,7 +51,7 @@ static void another_key_is_refused(void **state KEDGE_UNUSED)
 	}
 }
 
-static void the_key_depends_on_the_ca_key(void **state KEDGE_UNUSED)
+static void the_key_depends_on_the_ca_key(void **)
 {
 	struct buf keys[2] = {{0}}, certs[2] = {{0}};
 	struct net_cipher first, second, again;
@@ -72,7 +72,7 @@ static void the_key_depends_on_the_ca_key(void **state KEDGE_UNUSED)
 	}
 }
 
-static void only_lease_and_certificate_frames_pass_besides_raft(void **state KEDGE_UNUSED)
+static void only_lease_and_certificate_frames_pass_besides_raft(void **)
 {
 	uint64_t to = 0, from = 0;
 

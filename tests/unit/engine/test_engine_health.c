@@ -11,7 +11,7 @@
 #define T0     (1000 * USEC_PER_SEC)
 #define MINUTE (60 * USEC_PER_SEC)
 
-static void two_deaths_are_borne(void **state KEDGE_UNUSED)
+static void two_deaths_are_borne(void **)
 {
 	struct engine_health h = {0};
 
@@ -21,7 +21,7 @@ static void two_deaths_are_borne(void **state KEDGE_UNUSED)
 	assert_false(engine_health_is_unsound(&h, T0 + 2));
 }
 
-static void the_third_within_ten_minutes_is_too_many(void **state KEDGE_UNUSED)
+static void the_third_within_ten_minutes_is_too_many(void **)
 {
 	struct engine_health h = {0};
 
@@ -31,7 +31,7 @@ static void the_third_within_ten_minutes_is_too_many(void **state KEDGE_UNUSED)
 	assert_true(engine_health_is_unsound(&h, T0 + 10 * MINUTE));
 }
 
-static void deaths_that_are_far_apart_are_borne(void **state KEDGE_UNUSED)
+static void deaths_that_are_far_apart_are_borne(void **)
 {
 	struct engine_health h = {0};
 
@@ -42,7 +42,7 @@ static void deaths_that_are_far_apart_are_borne(void **state KEDGE_UNUSED)
 }
 
 /* Not before it has lived for ten minutes, however far the deaths of before lie back. */
-static void it_heals_by_itself(void **state KEDGE_UNUSED)
+static void it_heals_by_itself(void **)
 {
 	struct engine_health h = {0};
 
@@ -61,7 +61,7 @@ static void it_heals_by_itself(void **state KEDGE_UNUSED)
 	assert_true(engine_health_is_unsound(&h, T0 + 42 * MINUTE));
 }
 
-static void one_that_does_not_come_is_unsound(void **state KEDGE_UNUSED)
+static void one_that_does_not_come_is_unsound(void **)
 {
 	struct engine_health h = {0};
 

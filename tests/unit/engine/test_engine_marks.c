@@ -39,15 +39,14 @@ static struct world {
 
 /* ---- the node and the guest ---- */
 
-const struct store_vm *node_find_vm(const struct node *n KEDGE_UNUSED, const char *name)
+const struct store_vm *node_find_vm(const struct node *, const char *name)
 {
 	static const struct store_vm vm = {.owner = 1};
 
 	return strcmp(name, "vm") == 0 ? &vm : NULL;
 }
 
-const struct store_volume *node_disks(const struct node *n KEDGE_UNUSED, const struct store_vm *row KEDGE_UNUSED,
-				      size_t *ret_n)
+const struct store_volume *node_disks(const struct node *, const struct store_vm *, size_t *ret_n)
 {
 	*ret_n = w.n_disks;
 	return &w.disk;
@@ -58,29 +57,28 @@ const struct store_volume *node_volumes(const struct node *n, size_t *ret_n)
 	return node_disks(n, NULL, ret_n);
 }
 
-bool node_lease_valid(const struct node *n KEDGE_UNUSED)
+bool node_lease_valid(const struct node *)
 {
 	return w.has_lease;
 }
 
-bool node_knows(const struct node *n KEDGE_UNUSED)
+bool node_knows(const struct node *)
 {
 	return true;
 }
 
-uint64_t guests_generation(const struct guests *g KEDGE_UNUSED, const char *vm KEDGE_UNUSED)
+uint64_t guests_generation(const struct guests *, const char *)
 {
 	return w.gen;
 }
 
-bool guests_pin(struct guests *g KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED, bool is_pinned)
+bool guests_pin(struct guests *, const char *, uint64_t, bool is_pinned)
 {
 	w.is_pinned = is_pinned && !w.is_migrating;
 	return !w.is_migrating;
 }
 
-bool guests_call_agent(struct guests *g KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED,
-		       const char *command, guests_agent_cb cb, void *ctx)
+bool guests_call_agent(struct guests *, const char *, uint64_t, const char *command, guests_agent_cb cb, void *ctx)
 {
 	assert_null(w.cb);
 	(void)snprintf(w.command, sizeof w.command, "%s", command);
@@ -89,7 +87,7 @@ bool guests_call_agent(struct guests *g KEDGE_UNUSED, const char *vm KEDGE_UNUSE
 	return true;
 }
 
-void guests_cancel_calls(struct guests *g KEDGE_UNUSED, const void *ctx KEDGE_UNUSED)
+void guests_cancel_calls(struct guests *, const void *)
 {
 	w.cb = NULL;
 }
@@ -131,7 +129,7 @@ static void agent(const char *command, const char *response)
 	cb(w.ctx, response, response ? "" : "no response");
 }
 
-static void done_cb(void *ctx KEDGE_UNUSED, const struct mark_result *result)
+static void done_cb(void *, const struct mark_result *result)
 {
 	assert_false(w.is_done);
 	w.result = *result;

@@ -11,12 +11,12 @@
 
 static char root[] = "/tmp/kedge-stamps-XXXXXX";
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	return mkdtemp(root) ? 0 : -1;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	char command[64];
 
@@ -24,7 +24,7 @@ static int tear_down(void **state KEDGE_UNUSED)
 	return system(command);
 }
 
-static void stamps_above_active_get_an_intent(void **state KEDGE_UNUSED)
+static void stamps_above_active_get_an_intent(void **)
 {
 	static const struct volume_ballot last[] = {{4, 7}, {5, 1}, {5, 2}, {6, 0}};
 	static const struct vol v = {.name = "disk"};

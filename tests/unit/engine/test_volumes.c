@@ -33,7 +33,7 @@ static void it_says_that_they_are_gone(void)
 
 /* The state of a node that was away may be from before the replica was wanted anew: L6 holds for files as for starts.
  */
-static void files_are_erased_only_by_a_state_that_is_not_old(void **state KEDGE_UNUSED)
+static void files_are_erased_only_by_a_state_that_is_not_old(void **)
 {
 	knows = false;
 	give_up();
@@ -47,7 +47,7 @@ static void files_are_erased_only_by_a_state_that_is_not_old(void **state KEDGE_
 	assert_int_equal(n_drops, 1);
 }
 
-static void erased_files_get_no_newer_row(void **state KEDGE_UNUSED)
+static void erased_files_get_no_newer_row(void **)
 {
 	const struct command_volume_erased other = {.id = ID, .node = 2};
 
@@ -61,7 +61,7 @@ static void erased_files_get_no_newer_row(void **state KEDGE_UNUSED)
 }
 
 /* That nobody led at that moment must not keep the row for ever. */
-static void erased_is_said_again(void **state KEDGE_UNUSED)
+static void erased_is_said_again(void **)
 {
 	usec_t end = clock_boottime() + 20 * USEC_PER_SEC;
 
@@ -82,7 +82,7 @@ static void erased_is_said_again(void **state KEDGE_UNUSED)
 }
 
 /* Once the row is gone the engine is told nothing more. */
-static void and_then_no_more(void **state KEDGE_UNUSED)
+static void and_then_no_more(void **)
 {
 	struct command_volume_erased c = {.id = ID, .node = 1};
 	usec_t end;
@@ -132,7 +132,7 @@ static void turn_for(usec_t time)
 }
 
 /* The other one dies as this one is given up: its files are all that is left (P3). */
-static void the_last_copy_is_not_erased(void **state KEDGE_UNUSED)
+static void the_last_copy_is_not_erased(void **)
 {
 	usec_t end = clock_boottime() + 20 * USEC_PER_SEC, began;
 
@@ -153,7 +153,7 @@ static void the_last_copy_is_not_erased(void **state KEDGE_UNUSED)
 }
 
 /* The engine that leads does not know of it, and its own is not reported any more. */
-static void what_is_kept_is_left_alone(void **state KEDGE_UNUSED)
+static void what_is_kept_is_left_alone(void **)
 {
 	struct engine_opened opened = {.id = ID, .incarnation = 12};
 
@@ -195,7 +195,7 @@ static void seal(uint64_t was, enum engine_seal state)
 	volumes_step(volumes);
 }
 
-static void a_seal_waits_for_the_level_and_a_vm_for_the_seal(void **state KEDGE_UNUSED)
+static void a_seal_waits_for_the_level_and_a_vm_for_the_seal(void **)
 {
 	const struct engine_status status = {.id = ID, .incarnation = 11, .seal = 7, .seal_state = ENGINE_SEAL_WHOLE};
 
@@ -216,7 +216,7 @@ static void a_seal_waits_for_the_level_and_a_vm_for_the_seal(void **state KEDGE_
 }
 
 /* A node that has gone back reads the whole log again, and with it what was accepted long ago. */
-static void an_old_state_accepts_no_copy(void **state KEDGE_UNUSED)
+static void an_old_state_accepts_no_copy(void **)
 {
 	report(1, 11);
 	knows = false;
@@ -239,7 +239,7 @@ static unsigned rows_sent_after_restart(node_id_t self, bool is_current)
 }
 
 /* A replay passes through the rows of a new replica. With those, the engine would blank files that are in sync. */
-static void a_replayed_row_cannot_replace_files(void **state KEDGE_UNUSED)
+static void a_replayed_row_cannot_replace_files(void **)
 {
 	assert_int_equal(rows_sent_after_restart(1, false), 0);
 	assert_int_equal(rows_sent_after_restart(2, false), 0);
@@ -258,7 +258,7 @@ static void a_replayed_row_cannot_replace_files(void **state KEDGE_UNUSED)
 }
 
 /* V58. A later engine finds the epochs that the first one has raised. */
-static void only_the_first_opening_is_compared_with_the_state_at_the_start(void **state KEDGE_UNUSED)
+static void only_the_first_opening_is_compared_with_the_state_at_the_start(void **)
 {
 	const struct command_volume_change bump = {.id = ID, .from = 1, .kind = 2, .epoch = 1};
 	struct engine_status status = {.id = ID};
@@ -292,7 +292,7 @@ static void raise_to_encryption(void)
 		assert_int_equal(apply(&f, &command_level_type, &c), 0);
 }
 
-static void only_a_new_volume_becomes_encrypted(void **state KEDGE_UNUSED)
+static void only_a_new_volume_becomes_encrypted(void **)
 {
 	const struct command_volume_set set = {.name = "disk", .replicas = 3};
 	struct store_volume v;
@@ -309,7 +309,7 @@ static void only_a_new_volume_becomes_encrypted(void **state KEDGE_UNUSED)
 }
 
 /* The expected key is from the HKDF of python3-cryptography. If it changed, existing volumes would be unreadable. */
-static void an_encrypted_row_is_sent_only_with_its_key(void **state KEDGE_UNUSED)
+static void an_encrypted_row_is_sent_only_with_its_key(void **)
 {
 	static const char expected[] = "\xf3\xb4\x44\x13\xf0\x22\x9f\x93\xfd\x69\xdd\x13\x21\xd7\xe5\xfc"
 				       "\x34\x74\x3c\x47\xd4\xe4\x5e\xff\x5a\x07\xdc\xbc\x78\x42\x71\x76"
@@ -337,15 +337,14 @@ static struct {
 	void *ctx;
 } requests[MANY];
 
-static void submit_many(const struct caller *caller KEDGE_UNUSED, const char *method KEDGE_UNUSED,
-			const struct buf *params KEDGE_UNUSED, reply_fn cb, void *cb_ctx)
+static void submit_many(const struct caller *, const char *, const struct buf *, reply_fn cb, void *cb_ctx)
 {
 	assert_true(n_submits < MANY);
 	requests[n_submits].done = cb;
 	requests[n_submits++].ctx = cb_ctx;
 }
 
-static void many_reports_are_sent_a_few_at_a_time(void **state KEDGE_UNUSED)
+static void many_reports_are_sent_a_few_at_a_time(void **)
 {
 	const struct volumes_config config = {
 		.dir = ".", .self = 1, .memfd = -1, .store = f.s, .caller.send = submit_many};

@@ -20,39 +20,39 @@ void *done_ctx;
 
 /* ---- the engine's end ---- */
 
-int engine_link_open(const struct engine_link_config *config KEDGE_UNUSED, const struct engine_link_callbacks *cb,
-		     struct engine_link **ret, struct err *e KEDGE_UNUSED)
+int engine_link_open(const struct engine_link_config *, const struct engine_link_callbacks *cb,
+		     struct engine_link **ret, struct err *)
 {
 	engine = *cb;
 	*ret = (struct engine_link *)&engine;
 	return 0;
 }
 
-void engine_link_step(struct engine_link *l KEDGE_UNUSED)
+void engine_link_step(struct engine_link *)
 {
 }
 
-bool engine_link_is_connected(const struct engine_link *l KEDGE_UNUSED)
-{
-	return true;
-}
-
-bool engine_link_confirm_rows(struct engine_link *l KEDGE_UNUSED, uint64_t owner KEDGE_UNUSED)
+bool engine_link_is_connected(const struct engine_link *)
 {
 	return true;
 }
 
-bool engine_link_is_unsound(struct engine_link *l KEDGE_UNUSED)
+bool engine_link_confirm_rows(struct engine_link *, uint64_t)
+{
+	return true;
+}
+
+bool engine_link_is_unsound(struct engine_link *)
 {
 	return false;
 }
 
-const char *engine_link_version(const struct engine_link *l KEDGE_UNUSED)
+const char *engine_link_version(const struct engine_link *)
 {
 	return "";
 }
 
-bool engine_link_row(struct engine_link *l KEDGE_UNUSED, const struct engine_row *row)
+bool engine_link_row(struct engine_link *, const struct engine_row *row)
 {
 	struct engine_member m;
 	size_t used;
@@ -68,41 +68,38 @@ bool engine_link_row(struct engine_link *l KEDGE_UNUSED, const struct engine_row
 	return true;
 }
 
-bool engine_link_drop(struct engine_link *l KEDGE_UNUSED, const char *id, bool sets_aside KEDGE_UNUSED)
+bool engine_link_drop(struct engine_link *, const char *id, bool)
 {
 	assert_string_equal(id, ID);
 	n_drops++;
 	return true;
 }
 
-bool engine_link_verify(struct engine_link *l KEDGE_UNUSED, const char *id KEDGE_UNUSED, bool primary_wins KEDGE_UNUSED,
-			bool zero_lost KEDGE_UNUSED)
+bool engine_link_verify(struct engine_link *, const char *, bool, bool)
 {
 	return true;
 }
 
-void engine_link_proposed(struct engine_link *l KEDGE_UNUSED, uint64_t seq KEDGE_UNUSED, int rc KEDGE_UNUSED)
+void engine_link_proposed(struct engine_link *, uint64_t, int)
 {
 }
 
-void engine_link_peer(struct engine_link *l KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, const char *address KEDGE_UNUSED)
+void engine_link_peer(struct engine_link *, node_id_t, const char *)
 {
 }
 
-void engine_link_accept(struct engine_link *l KEDGE_UNUSED, int fd KEDGE_UNUSED, const uint8_t *first KEDGE_UNUSED,
-			size_t n KEDGE_UNUSED)
+void engine_link_accept(struct engine_link *, int, const uint8_t *, size_t)
 {
 }
 
-struct engine_link *engine_link_close(struct engine_link *l KEDGE_UNUSED)
+struct engine_link *engine_link_close(struct engine_link *)
 {
 	return NULL;
 }
 
 /* ---- the cluster ---- */
 
-static void submit(const struct caller *caller KEDGE_UNUSED, const char *method, const struct buf *params KEDGE_UNUSED,
-		   reply_fn cb, void *cb_ctx)
+static void submit(const struct caller *, const char *method, const struct buf *, reply_fn cb, void *cb_ctx)
 {
 	assert_null(done); /* one at a time */
 	(void)snprintf(submitted, sizeof submitted, "%s", method);
@@ -136,59 +133,57 @@ void answer(bool taken)
 	buf_free(&b);
 }
 
-int net_peer_send(struct net *net KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, const void *p KEDGE_UNUSED,
-		  size_t n KEDGE_UNUSED)
+int net_peer_send(struct net *, node_id_t, const void *, size_t)
 {
 	return 0;
 }
 
-bool net_peer_is_up(const struct net *net KEDGE_UNUSED, node_id_t node KEDGE_UNUSED)
+bool net_peer_is_up(const struct net *, node_id_t)
 {
 	return is_linked;
 }
 
 /* ---- the node ---- */
 
-const struct store_volume *node_volumes(const struct node *n KEDGE_UNUSED, size_t *ret_n)
+const struct store_volume *node_volumes(const struct node *, size_t *ret_n)
 {
 	*ret_n = store_volumes(f.s, rows, VOLUMES_MAX);
 	return rows;
 }
 
-const struct store_vm *node_find_vm(const struct node *n KEDGE_UNUSED, const char *name)
+const struct store_vm *node_find_vm(const struct node *, const char *name)
 {
 	static struct store_vm vm;
 
 	return store_vm(f.s, name, &vm) ? &vm : NULL;
 }
 
-const struct store_volume *node_guest_disks(const struct node *n, const struct store_vm *row KEDGE_UNUSED,
-					    size_t *ret_n)
+const struct store_volume *node_guest_disks(const struct node *n, const struct store_vm *, size_t *ret_n)
 {
 	return node_volumes(n, ret_n);
 }
 
-bool node_prepares(const struct node *n KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+bool node_prepares(const struct node *, const struct store_vm *)
 {
 	return false;
 }
 
-uint64_t node_aside_nodes(const struct node *n KEDGE_UNUSED)
+uint64_t node_aside_nodes(const struct node *)
 {
 	return 0;
 }
 
-uint64_t node_prepared_changes(const struct node *n KEDGE_UNUSED)
+uint64_t node_prepared_changes(const struct node *)
 {
 	return 0;
 }
 
-bool node_knows(const struct node *n KEDGE_UNUSED)
+bool node_knows(const struct node *)
 {
 	return knows;
 }
 
-void node_set_volumes(struct node *n KEDGE_UNUSED, const void *p KEDGE_UNUSED, size_t len KEDGE_UNUSED)
+void node_set_volumes(struct node *, const void *, size_t)
 {
 }
 
@@ -209,7 +204,7 @@ void close_volumes(void)
 }
 
 /* Node 1 of two has a replica, and the engine was told so. */
-int set_up(void **state KEDGE_UNUSED)
+int set_up(void **)
 {
 	struct command_genesis g = {.cluster = "c1", .name = "kedge"};
 	struct command_volume_create c = {.id = ID, .name = "disk", .size = 1 << 20, .replicas = 2, .nodes = {1, 2}};
@@ -234,7 +229,7 @@ int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-int tear_down(void **state KEDGE_UNUSED)
+int tear_down(void **)
 {
 	close_volumes();
 	f.s = store_close(f.s);

@@ -20,15 +20,13 @@ void __wrap_consensus_view(struct consensus *c, struct consensus_view *ret);
 bool __wrap_lease_leader_may_take(const struct lease_leader *l, const struct consensus_view *raft, node_id_t owner,
 				  usec_t now);
 
-void __wrap_consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_view *ret)
+void __wrap_consensus_view(struct consensus *, struct consensus_view *ret)
 {
 	*ret = (struct consensus_view){.term = 1, .applied = f.index};
 }
 
 /* Every lease has expired. */
-bool __wrap_lease_leader_may_take(const struct lease_leader *l KEDGE_UNUSED,
-				  const struct consensus_view *raft KEDGE_UNUSED, node_id_t owner KEDGE_UNUSED,
-				  usec_t now KEDGE_UNUSED)
+bool __wrap_lease_leader_may_take(const struct lease_leader *, const struct consensus_view *, node_id_t, usec_t)
 {
 	return true;
 }
@@ -70,7 +68,7 @@ static void add_disk(void)
 	assert_int_equal(set_number(1), 0);
 }
 
-static void a_late_report_releases_nothing(void **state KEDGE_UNUSED)
+static void a_late_report_releases_nothing(void **)
 {
 	uint64_t first;
 
@@ -88,7 +86,7 @@ static void a_late_report_releases_nothing(void **state KEDGE_UNUSED)
 	assert_string_equal(volume().vm, "");
 }
 
-static void a_stop_releases_only_removed_disks(void **state KEDGE_UNUSED)
+static void a_stop_releases_only_removed_disks(void **)
 {
 	add_disk();
 	assert_int_equal(move(1), 0);
@@ -134,12 +132,12 @@ static void add_device(const char *type, bool auto_failover, size_t n_nodes)
 	buf_free(&vm);
 }
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return 60 * USEC_PER_SEC;
 }
 
-static void kick_cb(void *ctx KEDGE_UNUSED)
+static void kick_cb(void *)
 {
 	/* There is no guard. */
 }
@@ -174,7 +172,7 @@ static void expect(bool wants_movable, node_id_t target, enum scheduler_fate fat
 	(void)node_free(n);
 }
 
-static void a_pci_device_prevents_failover_by_default(void **state KEDGE_UNUSED)
+static void a_pci_device_prevents_failover_by_default(void **)
 {
 	add_device("pci", false, 2);
 	expect(false, 0, SCHEDULER_TIED);
@@ -182,7 +180,7 @@ static void a_pci_device_prevents_failover_by_default(void **state KEDGE_UNUSED)
 	expect(true, 2, SCHEDULER_ALL_GO_ON);
 }
 
-static void a_usb_device_needs_a_second_mapping(void **state KEDGE_UNUSED)
+static void a_usb_device_needs_a_second_mapping(void **)
 {
 	add_device("usb", false, 1);
 	expect(false, 0, SCHEDULER_NO_DEVICE);
@@ -190,7 +188,7 @@ static void a_usb_device_needs_a_second_mapping(void **state KEDGE_UNUSED)
 	expect(true, 2, SCHEDULER_ALL_GO_ON);
 }
 
-static void data_moves_only_for_a_waiting_vm(void **state KEDGE_UNUSED)
+static void data_moves_only_for_a_waiting_vm(void **)
 {
 	const struct scheduler_node nodes[] = {
 		{.node = 1, .can_run = true}, {.node = 2, .can_run = true, .devices = 1}, {.node = 3, .can_run = true}};
@@ -208,7 +206,7 @@ static void data_moves_only_for_a_waiting_vm(void **state KEDGE_UNUSED)
 	assert_int_equal(d.nodes[0], 1);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	const struct command_node_add nodes[] = {{.node = 1, .role = "node", .name = "n1", .address = "127.0.0.1:1"},
 						 {.node = 2, .role = "node", .name = "n2", .address = "127.0.0.2:1"}};
@@ -224,7 +222,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return move(1);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;

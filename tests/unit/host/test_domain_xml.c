@@ -42,7 +42,7 @@ static const char golden[] =
 	"function=\"0x0\"/></video>"
 	"<panic model=\"isa\"/></devices></domain>\n";
 
-static void test_definition(void **state KEDGE_UNUSED)
+static void test_definition(void **)
 {
 	struct domain_place place = {
 		.type = "qemu", .title = "kedge /d", .console = "/c/<&\".log", .typed = "/c/web.sock"};
@@ -71,7 +71,7 @@ static void test_definition(void **state KEDGE_UNUSED)
 }
 
 /* The longest that the limits allow arrives whole. */
-static void test_long_definition(void **state KEDGE_UNUSED)
+static void test_long_definition(void **)
 {
 	struct domain_place place = {.type = "qemu"};
 	struct hypervisor_vm vm = vm_named("web");
@@ -86,7 +86,7 @@ static void test_long_definition(void **state KEDGE_UNUSED)
 	free(xml);
 }
 
-static void test_version_3(void **state KEDGE_UNUSED)
+static void test_version_3(void **)
 {
 	static const char *const parts[] = {"<topology sockets=\"1\" cores=\"6\" threads=\"1\"/>", "<tlbflush",
 					    "<direct", "\"aes\"", "ssbd"};
@@ -106,7 +106,7 @@ static void test_version_3(void **state KEDGE_UNUSED)
 	}
 }
 
-static void test_cpu_levels(void **state KEDGE_UNUSED)
+static void test_cpu_levels(void **)
 {
 	struct hypervisor_vm vm = vm_named("web");
 
@@ -123,7 +123,7 @@ static void test_cpu_levels(void **state KEDGE_UNUSED)
 	}
 }
 
-static void test_quick_start(void **state KEDGE_UNUSED)
+static void test_quick_start(void **)
 {
 	struct hypervisor_vm vm = vm_named("till");
 	char *xml = domain_xml(&vm, &(struct domain_place){.type = "kvm"});

@@ -16,31 +16,31 @@ static usec_t now, after_cont; /* the clock, and what SIGCONT takes */
 static unsigned stops, conts, kills;
 static int stop_answer;
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return now;
 }
 
-static int stop_cb(void *ctx KEDGE_UNUSED, size_t slot KEDGE_UNUSED)
+static int stop_cb(void *, size_t)
 {
 	stops++;
 	return stop_answer;
 }
 
-static int cont_cb(void *ctx KEDGE_UNUSED, size_t slot KEDGE_UNUSED)
+static int cont_cb(void *, size_t)
 {
 	conts++;
 	now += after_cont;
 	return 0;
 }
 
-static int kill_cb(void *ctx KEDGE_UNUSED, size_t slot KEDGE_UNUSED)
+static int kill_cb(void *, size_t)
 {
 	kills++;
 	return 0;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	static const struct guard_ops ops = {NULL, now_cb, stop_cb, cont_cb, kill_cb};
 
@@ -71,7 +71,7 @@ static void run_until(usec_t deadline)
 	(void)guard_core_step(&core);
 }
 
-static void watched_is_held(void **state KEDGE_UNUSED)
+static void watched_is_held(void **)
 {
 	guard_core_watch(&core, 3);
 	assert_int_equal(stops, 1);
@@ -81,7 +81,7 @@ static void watched_is_held(void **state KEDGE_UNUSED)
 	assert_int_equal(conts, 0);
 }
 
-static void runs_by_order_and_freezes_at_the_deadline(void **state KEDGE_UNUSED)
+static void runs_by_order_and_freezes_at_the_deadline(void **)
 {
 	usec_t due;
 
@@ -102,7 +102,7 @@ static void runs_by_order_and_freezes_at_the_deadline(void **state KEDGE_UNUSED)
 	assert_int_equal(state_of(), GUARD_HELD);
 }
 
-static void an_order_that_ended_meanwhile_is_taken_back(void **state KEDGE_UNUSED)
+static void an_order_that_ended_meanwhile_is_taken_back(void **)
 {
 	after_cont = 10000; /* the guard stood still for longer than the lease */
 	run_until(5000);
@@ -110,7 +110,7 @@ static void an_order_that_ended_meanwhile_is_taken_back(void **state KEDGE_UNUSE
 	assert_int_equal(state_of(), GUARD_HELD);
 }
 
-static void hold_is_obeyed_before_the_deadline(void **state KEDGE_UNUSED)
+static void hold_is_obeyed_before_the_deadline(void **)
 {
 	run_until(5000);
 	atomic_store(&guard_slot(&page, 3)->order, 0);
@@ -118,7 +118,7 @@ static void hold_is_obeyed_before_the_deadline(void **state KEDGE_UNUSED)
 	assert_int_equal(state_of(), GUARD_HELD);
 }
 
-static void what_cannot_be_stopped_is_ended(void **state KEDGE_UNUSED)
+static void what_cannot_be_stopped_is_ended(void **)
 {
 	run_until(5000);
 	stop_answer = -EPERM;
@@ -128,7 +128,7 @@ static void what_cannot_be_stopped_is_ended(void **state KEDGE_UNUSED)
 	assert_int_equal(state_of(), GUARD_GONE);
 }
 
-static void an_unguarded_one_goes_on(void **state KEDGE_UNUSED)
+static void an_unguarded_one_goes_on(void **)
 {
 	run_until(5000);
 	atomic_store(&guard_slot(&page, 3)->guarded, 0);
@@ -151,7 +151,7 @@ static void take_over(uint64_t state, usec_t order, usec_t deadline)
 	guard_core_take_over(&core, 3);
 }
 
-static void what_another_guard_let_run_goes_on_within_the_lease(void **state KEDGE_UNUSED)
+static void what_another_guard_let_run_goes_on_within_the_lease(void **)
 {
 	take_over(GUARD_RUNNING, 1, 5000); /* the order is over, but the lease never was */
 	assert_int_equal(state_of(), GUARD_RUNNING);
@@ -170,7 +170,7 @@ static void what_another_guard_let_run_goes_on_within_the_lease(void **state KED
 	assert_int_equal(state_of(), GUARD_HELD);
 }
 
-static void one_that_leaves_stops_what_others_may_take_over(void **state KEDGE_UNUSED)
+static void one_that_leaves_stops_what_others_may_take_over(void **)
 {
 	run_until(5000);
 	guard_core_leave(&core);
@@ -181,7 +181,7 @@ static void one_that_leaves_stops_what_others_may_take_over(void **state KEDGE_U
 	assert_int_equal(stops, 2);
 }
 
-static void held_is_held_again(void **state KEDGE_UNUSED)
+static void held_is_held_again(void **)
 {
 	guard_core_watch(&core, 3);
 	guard_core_hold_again(&core);
@@ -193,7 +193,7 @@ static void held_is_held_again(void **state KEDGE_UNUSED)
 }
 
 /* Else it would stand for ever, and the page would say that it runs. */
-static void one_that_others_stopped_is_continued_within_the_lease(void **state KEDGE_UNUSED)
+static void one_that_others_stopped_is_continued_within_the_lease(void **)
 {
 	run_until(5000);
 	assert_int_equal(conts, 1);
@@ -209,7 +209,7 @@ static void one_that_others_stopped_is_continued_within_the_lease(void **state K
 	assert_int_equal(state_of(), GUARD_HELD);
 }
 
-static void it_beats(void **state KEDGE_UNUSED)
+static void it_beats(void **)
 {
 	now = 7777;
 	assert_int_equal(guard_core_step(&core), 7777 + GUARD_BEAT);

@@ -81,7 +81,7 @@ static int block_parent(void *parent)
 }
 
 /* The main thread then sleeps as it would on a hung disk. */
-static void hang_main_thread(int number KEDGE_UNUSED)
+static void hang_main_thread(int)
 {
 	static _Alignas(16) char stack[1 << 16];
 	pid_t self = getpid();

@@ -270,7 +270,7 @@ static void pages_of_another_boot_or_folder_are_not_believed(void **state)
 }
 
 /* As run/ is in an installed node: on a file system in memory, with the page in it. */
-static void a_folder_in_memory_has_its_page_itself(void **state KEDGE_UNUSED)
+static void a_folder_in_memory_has_its_page_itself(void **)
 {
 	char run[] = "/dev/shm/kedge-test-XXXXXX", page[64];
 	struct stat st;

@@ -25,7 +25,7 @@ static bool waits(enum hold_actor actor, enum hold hold)
 	return hold_obstacle(actor, HOLD_BIT(hold), NULL, 0) == hold;
 }
 
-static void no_two_actors_disturb_a_vm(void **state KEDGE_UNUSED)
+static void no_two_actors_disturb_a_vm(void **)
 {
 	for (enum hold_actor actor = 0; actor < ACTORS; actor++) {
 		assert_int_equal(hold_obstacle(actor, 0, NULL, 0), HOLD_NONE);
@@ -42,7 +42,7 @@ static void no_two_actors_disturb_a_vm(void **state KEDGE_UNUSED)
 }
 
 /* Whatever it waits for cannot begin again, and runs out its own clock. */
-static void a_queued_update_neither_starves_nor_deadlocks(void **state KEDGE_UNUSED)
+static void a_queued_update_neither_starves_nor_deadlocks(void **)
 {
 	const hold_set_t both = HOLD_BIT(HOLD_HOSTS_QUEUED) | HOLD_BIT(HOLD_PATCH);
 
@@ -53,7 +53,7 @@ static void a_queued_update_neither_starves_nor_deadlocks(void **state KEDGE_UNU
 	assert_false(waits(ACTOR_HOSTS_DRAIN, HOLD_HOSTS_QUEUED));
 }
 
-static void no_clock_runs_while_kedge_keeps_the_guest_down(void **state KEDGE_UNUSED)
+static void no_clock_runs_while_kedge_keeps_the_guest_down(void **)
 {
 	for (enum hold hold = HOLD_SITE; hold < HOLDS; hold++) {
 		bool interrupts = hold == HOLD_SITE || hold == HOLD_HOSTS;
@@ -63,7 +63,7 @@ static void no_clock_runs_while_kedge_keeps_the_guest_down(void **state KEDGE_UN
 	}
 }
 
-static void a_closed_window_is_reported_first(void **state KEDGE_UNUSED)
+static void a_closed_window_is_reported_first(void **)
 {
 	const usec_t last = at("2027-01-10T04:59:00Z");
 	struct calendar window;
@@ -74,7 +74,7 @@ static void a_closed_window_is_reported_first(void **state KEDGE_UNUSED)
 	assert_int_equal(hold_obstacle(ACTOR_HOSTS_DRAIN, HOLD_BIT(HOLD_PATCH), &window, last + MINUTE), HOLD_WINDOW);
 }
 
-static void a_schedule_reports_each_time_once(void **state KEDGE_UNUSED)
+static void a_schedule_reports_each_time_once(void **)
 {
 	const usec_t first = at("2027-01-10T02:00:00Z");
 	const struct {
@@ -105,7 +105,7 @@ static void a_schedule_reports_each_time_once(void **state KEDGE_UNUSED)
 }
 
 /* Berlin's clocks skip 02:30 on one Sunday, and repeat it on another. */
-static void a_schedule_follows_the_clocks_of_its_zone(void **state KEDGE_UNUSED)
+static void a_schedule_follows_the_clocks_of_its_zone(void **)
 {
 	uint64_t hash = 0, due = 0;
 	unsigned runs[3] = {0};

@@ -128,20 +128,19 @@ static struct hypervisor_vm vm_named(const char *name)
 	return vm;
 }
 
-static int remove_one(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
-		      struct FTW *at KEDGE_UNUSED)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
 	return remove(path);
 }
 
-static int setup(void **state KEDGE_UNUSED)
+static int setup(void **)
 {
 	(void)snprintf(dir, sizeof dir, "/tmp/kh-XXXXXX");
 	wake = eventfd(0, EFD_CLOEXEC);
 	return mkdtemp(dir) && guests_end_with_me(dir) && wake >= 0 ? 0 : -1;
 }
 
-static int teardown(void **state KEDGE_UNUSED)
+static int teardown(void **)
 {
 	(void)guests_end_below(dir);
 	(void)close(wake);
@@ -160,7 +159,7 @@ static void write_file(const char *path, mode_t mode)
 }
 
 /* A node of an earlier release has kernels that QEMU may write. */
-static void test_files(void **state KEDGE_UNUSED)
+static void test_files(void **)
 {
 	struct hypervisor *h = open_at("test:///default");
 	struct hypervisor_vm vm = vm_named("web");
@@ -184,7 +183,7 @@ static void test_files(void **state KEDGE_UNUSED)
 	ops->close(h, 30 * USEC_PER_SEC);
 }
 
-static void test_life(void **state KEDGE_UNUSED)
+static void test_life(void **)
 {
 	struct hypervisor *h = open_at("test:///default");
 	struct hypervisor_event ev = expect(h, HYPERVISOR_READY, "", 0);
@@ -222,7 +221,7 @@ static void test_life(void **state KEDGE_UNUSED)
 	ops->close(h, 30 * USEC_PER_SEC);
 }
 
-static void test_failures(void **state KEDGE_UNUSED)
+static void test_failures(void **)
 {
 	struct hypervisor_config nowhere = config_for("nothing:///here");
 	struct hypervisor_vm vm = vm_named("bad");
@@ -260,7 +259,7 @@ static void test_failures(void **state KEDGE_UNUSED)
 }
 
 /* Many lanes at once; on each the order is kept. */
-static void test_lanes(void **state KEDGE_UNUSED)
+static void test_lanes(void **)
 {
 	static const enum hypervisor_event_kind order[] = {HYPERVISOR_STARTED, HYPERVISOR_RESUMED, HYPERVISOR_FORGOTTEN,
 							   HYPERVISOR_STARTED, HYPERVISOR_FORGOTTEN};
@@ -307,7 +306,7 @@ static void need_guest(bool as_root)
 }
 
 /* A kernel that runs shows it; everything else is a reason. (By TCG: the accelerator is only a word to it.) */
-static void test_probe(void **state KEDGE_UNUSED)
+static void test_probe(void **)
 {
 	_Atomic bool cancel = false;
 	struct probe p = {.accel = "tcg", .machine = HYPERVISOR_MACHINE, .cancel = &cancel};
@@ -506,7 +505,7 @@ static void run_first_life(void)
 }
 
 /* Neither our end nor our return is seen by a guest. */
-static void test_guest_goes_on(void **state KEDGE_UNUSED)
+static void test_guest_goes_on(void **)
 {
 	struct hypervisor *h;
 	char uri[128];
@@ -546,7 +545,7 @@ static void press_until_off(struct hypervisor *h)
 	timing_note("power button to the end");
 }
 
-static void test_guest_ends(void **state KEDGE_UNUSED)
+static void test_guest_ends(void **)
 {
 	struct hypervisor *h;
 	struct hypervisor_vm vm;

@@ -360,7 +360,7 @@ static void backing_files_are_refused(void **state)
 	assert_non_null(strstr(e.text, "backing file"));
 }
 
-static void no_volume_is_so_large(void **state KEDGE_UNUSED)
+static void no_volume_is_so_large(void **)
 {
 	char path[IMAGE_PATH_MAX];
 	struct image_info info;
@@ -375,7 +375,7 @@ static void no_volume_is_so_large(void **state KEDGE_UNUSED)
 }
 
 /* A stop of the agent does not wait for a check, however long that takes. */
-static void a_check_ends_with_the_agent(void **state KEDGE_UNUSED)
+static void a_check_ends_with_the_agent(void **)
 {
 	static const char slow[] = "#!/bin/sh\nexec sleep 30\n";
 	uint8_t head[104] = "QFI\xfb";

@@ -48,7 +48,7 @@ static uint64_t begin_copying(void)
 	return row().migration.id;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	const struct command_node_add nodes[] = {{.node = 1, .name = "n1", .address = "127.0.0.1:1"},
 						 {.node = 2, .name = "n2", .address = "127.0.0.2:1"}};
@@ -67,13 +67,13 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void the_switch_gives_the_reserved_generation(void **state KEDGE_UNUSED)
+static void the_switch_gives_the_reserved_generation(void **)
 {
 	struct command_vm_answers answers = {.vm = "a", .gen = row().gen, .addresses = "10.0.0.5"};
 	uint64_t id = begin_copying();
@@ -92,7 +92,7 @@ static void the_switch_gives_the_reserved_generation(void **state KEDGE_UNUSED)
 	assert_string_equal(addresses, "10.0.0.5");
 }
 
-static void an_abort_excludes_the_switch(void **state KEDGE_UNUSED)
+static void an_abort_excludes_the_switch(void **)
 {
 	uint64_t gen = row().gen, first = begin_copying();
 
@@ -103,7 +103,7 @@ static void an_abort_excludes_the_switch(void **state KEDGE_UNUSED)
 	assert_true(row().owner == 1 && row().gen == gen);
 }
 
-static void a_failover_to_the_target_does_not_continue_its_copy(void **state KEDGE_UNUSED)
+static void a_failover_to_the_target_does_not_continue_its_copy(void **)
 {
 	uint64_t id = begin_copying();
 
@@ -113,7 +113,7 @@ static void a_failover_to_the_target_does_not_continue_its_copy(void **state KED
 	assert_int_equal(advance(id, MIGRATION_SWITCHED), PROTO_E_CONFLICT);
 }
 
-static void a_stopping_vm_is_not_switched(void **state KEDGE_UNUSED)
+static void a_stopping_vm_is_not_switched(void **)
 {
 	uint64_t id = begin_copying();
 
@@ -133,7 +133,7 @@ static struct scheduler_node node_of(node_id_t id, uint64_t cpu_model)
 				       .cpu_model = cpu_model};
 }
 
-static void other_cpus_need_the_baseline(void **state KEDGE_UNUSED)
+static void other_cpus_need_the_baseline(void **)
 {
 	struct scheduler_node nodes[] = {node_of(1, 7), node_of(2, 8), node_of(3, 7)};
 	const struct scheduler_vm vm = {.owner = 1, .memory_bytes = GIB};
@@ -161,7 +161,7 @@ static void other_cpus_need_the_baseline(void **state KEDGE_UNUSED)
 	assert_null(scheduler_migration_refusal(&view, &host, 3));
 }
 
-static void room_is_reserved_against_migrations_but_not_failovers(void **state KEDGE_UNUSED)
+static void room_is_reserved_against_migrations_but_not_failovers(void **)
 {
 	const struct scheduler_node nodes[] = {node_of(1, 7), node_of(2, 7)};
 	struct scheduler_vm vms[] = {{.run = true, .owner = 1, .memory_bytes = 5 * GIB},
@@ -203,7 +203,7 @@ static bool accepts_tsc(json_int_t source_mhz, json_int_t target_mhz, bool scale
 	return rc == 0;
 }
 
-static void the_tsc_keeps_its_rate(void **state KEDGE_UNUSED)
+static void the_tsc_keeps_its_rate(void **)
 {
 	assert_false(accepts_tsc(2400, 3000, false));
 	assert_false(accepts_tsc(3000, 2400, false));
@@ -212,7 +212,7 @@ static void the_tsc_keeps_its_rate(void **state KEDGE_UNUSED)
 	assert_true(accepts_tsc(0, 3000, false));
 }
 
-static void the_address_space_must_not_shrink(void **state KEDGE_UNUSED)
+static void the_address_space_must_not_shrink(void **)
 {
 	json_t *wide = json_pack("{s:i}", "address_bits", 46), *narrow = json_pack("{s:i}", "address_bits", 39);
 	json_t *earlier_release = json_object();
@@ -225,7 +225,7 @@ static void the_address_space_must_not_shrink(void **state KEDGE_UNUSED)
 	json_decref(earlier_release);
 }
 
-static void the_target_needs_every_cpu_feature(void **state KEDGE_UNUSED)
+static void the_target_needs_every_cpu_feature(void **)
 {
 	struct err e = {0};
 
@@ -239,7 +239,7 @@ static void the_target_needs_every_cpu_feature(void **state KEDGE_UNUSED)
 #define DOMAIN(devices) "<domain><os/><devices>" devices "</devices></domain>"
 #define NIC(mac)        "<interface type='ethernet'><mac address='" mac "'/></interface>"
 
-static void a_running_guest_keeps_its_cpu(void **state KEDGE_UNUSED)
+static void a_running_guest_keeps_its_cpu(void **)
 {
 	static const char local[] = "<domain><cpu><feature name='arch-capabilities'/></cpu><devices/></domain>";
 	char *xml = incoming_xml("<domain><cpu/><devices/></domain>", local, &(struct hypervisor_vm){0}, NULL);
@@ -248,7 +248,7 @@ static void a_running_guest_keeps_its_cpu(void **state KEDGE_UNUSED)
 	free(xml);
 }
 
-static void a_definition_that_lacks_a_device_is_refused(void **state KEDGE_UNUSED)
+static void a_definition_that_lacks_a_device_is_refused(void **)
 {
 	static const char *const running[] = {DOMAIN(NIC("b")), DOMAIN(""), "<domain", "",
 					      DOMAIN(NIC("a") "<disk><source name='a.gone'/></disk>")};

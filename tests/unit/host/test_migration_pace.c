@@ -30,7 +30,7 @@ static bool fails_after(uint64_t total, uint64_t rate, uint64_t seconds)
 	return pace_is_stalled(&p, seconds * USEC_PER_SEC) || pace_diverges(&p, seconds * USEC_PER_SEC);
 }
 
-static void every_size_gets_its_time_and_every_copy_ends(void **state KEDGE_UNUSED)
+static void every_size_gets_its_time_and_every_copy_ends(void **)
 {
 	for (uint64_t total = GIB / 8; total <= 1024 * GIB; total *= 2) {
 		for (uint64_t rate = GBIT / 100; rate < 20 * GBIT; rate *= 10) {
@@ -42,7 +42,7 @@ static void every_size_gets_its_time_and_every_copy_ends(void **state KEDGE_UNUS
 	}
 }
 
-static void only_used_memory_counts_against_a_deadline(void **state KEDGE_UNUSED)
+static void only_used_memory_counts_against_a_deadline(void **)
 {
 	struct pace early = after(16 * GIB, GBIT, 1), p = after(16 * GIB, GBIT, 2);
 

@@ -65,7 +65,7 @@ static void expect_wave(uint64_t rank, bool hard)
 	assert_int_equal(change.command.hard, hard);
 }
 
-static void test_waves_go_by_priority_and_exports_last(void **state KEDGE_UNUSED)
+static void test_waves_go_by_priority_and_exports_last(void **)
 {
 	static const uint64_t ranks[] = {100, 200, POWER_RANK_EXPORT};
 
@@ -84,7 +84,7 @@ static void test_waves_go_by_priority_and_exports_last(void **state KEDGE_UNUSED
 	assert_false(decide());
 }
 
-static void test_the_deadline_bounds_everything(void **state KEDGE_UNUSED)
+static void test_the_deadline_bounds_everything(void **)
 {
 	begin(POWER_STOPPING, 3);
 	view.nodes[2].applied = 0;
@@ -104,7 +104,7 @@ static void test_the_deadline_bounds_everything(void **state KEDGE_UNUSED)
 	expect_state(POWER_OFF);
 }
 
-static void test_a_late_placement_is_stopped_and_a_dead_owner_ignored(void **state KEDGE_UNUSED)
+static void test_a_late_placement_is_stopped_and_a_dead_owner_ignored(void **)
 {
 	begin(POWER_STOPPED, 1);
 	expect_wave(100, false);
@@ -113,7 +113,7 @@ static void test_a_late_placement_is_stopped_and_a_dead_owner_ignored(void **sta
 	expect_state(POWER_OFF);
 }
 
-static void test_one_crash_does_not_end_it(void **state KEDGE_UNUSED)
+static void test_one_crash_does_not_end_it(void **)
 {
 	begin(POWER_STOPPED, 0);
 	change.record.keep_on = true;
@@ -123,7 +123,7 @@ static void test_one_crash_does_not_end_it(void **state KEDGE_UNUSED)
 	assert_false(decide());
 }
 
-static void test_a_power_cut_ends_it_without_the_dead_node(void **state KEDGE_UNUSED)
+static void test_a_power_cut_ends_it_without_the_dead_node(void **)
 {
 	for (enum power_state at = POWER_STOPPING; at <= POWER_STOPPED; at++) {
 		begin(at, 3);
@@ -139,7 +139,7 @@ static void test_a_power_cut_ends_it_without_the_dead_node(void **state KEDGE_UN
 	expect_state(POWER_DONE);
 }
 
-static void test_a_witness_takes_no_part(void **state KEDGE_UNUSED)
+static void test_a_witness_takes_no_part(void **)
 {
 	begin(POWER_STOPPED, 0);
 	view.nodes[3] = (struct power_node){.exists = true, .is_witness = true, .is_up = true};
@@ -153,7 +153,7 @@ static void test_a_witness_takes_no_part(void **state KEDGE_UNUSED)
 	expect_state(POWER_DONE);
 }
 
-static void test_a_request_after_the_return_is_a_new_shutdown(void **state KEDGE_UNUSED)
+static void test_a_request_after_the_return_is_a_new_shutdown(void **)
 {
 	begin(POWER_OFF, 0);
 	assert_true(power_shutdown_is_joinable(&view, &change.record, 1, OLD_BOOT));
@@ -184,7 +184,7 @@ static int apply_change(struct store *s)
 	return apply_body(s, &body);
 }
 
-static void test_the_record_needs_its_level_and_revision(void **state KEDGE_UNUSED)
+static void test_the_record_needs_its_level_and_revision(void **)
 {
 	struct store_power read;
 	struct err e = {0};
@@ -211,7 +211,7 @@ static void test_the_record_needs_its_level_and_revision(void **state KEDGE_UNUS
 	assert_null(store_close(s));
 }
 
-static void test_the_watchdog_is_fed_only_while_a_freeze_is_certain(void **state KEDGE_UNUSED)
+static void test_the_watchdog_is_fed_only_while_a_freeze_is_certain(void **)
 {
 	struct guard_page *page = xcalloc(1, sizeof *page);
 	struct guard_slot *slot = guard_slot(page, SLOTS_MAX - 1);

@@ -22,7 +22,7 @@ static uint64_t end_of(bool is_update, usec_t duration, uint64_t migration, uint
 	}
 }
 
-static void the_default_runs_from_the_last_progress(void **state KEDGE_UNUSED)
+static void the_default_runs_from_the_last_progress(void **)
 {
 	static struct host_update_spec update;
 
@@ -34,7 +34,7 @@ static void the_default_runs_from_the_last_progress(void **state KEDGE_UNUSED)
 	assert_int_equal(end_of(false, HOUR, 999, 999), 168);
 }
 
-static void another_deadline_is_fixed(void **state KEDGE_UNUSED)
+static void another_deadline_is_fixed(void **)
 {
 	assert_int_equal(end_of(false, 2 * HOUR, 22, 22), 2);
 	assert_int_equal(end_of(true, HOUR, 22, 22), 1);

@@ -94,7 +94,7 @@ static void holds_all_files(void **state)
 }
 
 /* Also who is called by what YAML takes for a number or a truth. */
-static void who_can_log_in(void **state KEDGE_UNUSED)
+static void who_can_log_in(void **)
 {
 	struct vm_login login = {.user = "101", .n_ssh_keys = 1, .ssh_keys = {{.key = "ssh-rsa AAAA o\"tto\""}}};
 	struct buf text = {0};

@@ -13,7 +13,7 @@
 #define PHASE    (4 * USEC_PER_SEC)
 #define PAUSE_MS 10
 
-static _Noreturn void run_guest(struct guard_page *page)
+[[noreturn]] static void run_guest(struct guard_page *page)
 {
 	for (;;) {
 		usec_t now = clock_boottime(), deadline = atomic_load(&page->deadline);

@@ -64,7 +64,7 @@ unsigned long count(const char *device)
 }
 
 /* A card, eth0, on a network in which nobody else is. */
-int set_up(void **state KEDGE_UNUSED)
+int set_up(void **)
 {
 	wake = eventfd(0, EFD_CLOEXEC);
 	if (wake < 0 || unshare(CLONE_NEWNET) < 0)
@@ -74,12 +74,12 @@ int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-int tear_down(void **state KEDGE_UNUSED)
+int tear_down(void **)
 {
 	return close(wake);
 }
 
-void notify(void *ctx KEDGE_UNUSED)
+void notify(void *)
 {
 	const uint64_t one = 1;
 

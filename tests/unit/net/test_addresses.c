@@ -44,7 +44,7 @@ static bool has(struct learned *l, const char *address)
 	return a && a->state > LEARNED_DORMANT;
 }
 
-static void a_quiet_guest_keeps_its_addresses(void **state KEDGE_UNUSED)
+static void a_quiet_guest_keeps_its_addresses(void **)
 {
 	struct learned l = {0};
 
@@ -54,7 +54,7 @@ static void a_quiet_guest_keeps_its_addresses(void **state KEDGE_UNUSED)
 	assert_true(has(&l, OLD) && has(&l, V6));
 }
 
-static void so_does_one_that_ignores_probes(void **state KEDGE_UNUSED)
+static void so_does_one_that_ignores_probes(void **)
 {
 	struct learned l = {0};
 
@@ -67,7 +67,7 @@ static void so_does_one_that_ignores_probes(void **state KEDGE_UNUSED)
 	assert_false(has(&l, OLD));
 }
 
-static void a_replaced_address_expires_within_seconds(void **state KEDGE_UNUSED)
+static void a_replaced_address_expires_within_seconds(void **)
 {
 	struct learned l = {0};
 
@@ -81,7 +81,7 @@ static void a_replaced_address_expires_within_seconds(void **state KEDGE_UNUSED)
 	assert_true(has(&l, NEW));
 }
 
-static void lost_probes_expire_nothing(void **state KEDGE_UNUSED)
+static void lost_probes_expire_nothing(void **)
 {
 	struct learned l = {0};
 
@@ -94,7 +94,7 @@ static void lost_probes_expire_nothing(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_lone_address_outlasts_a_reboot_and_returns_after_a_hang(void **state KEDGE_UNUSED)
+static void a_lone_address_outlasts_a_reboot_and_returns_after_a_hang(void **)
 {
 	struct learned l = {0};
 
@@ -109,7 +109,7 @@ static void a_lone_address_outlasts_a_reboot_and_returns_after_a_hang(void **sta
 	assert_true(has(&l, OLD));
 }
 
-static void another_host_takes_an_address_unless_the_guest_defends_it(void **state KEDGE_UNUSED)
+static void another_host_takes_an_address_unless_the_guest_defends_it(void **)
 {
 	struct learned l = {0};
 
@@ -122,7 +122,7 @@ static void another_host_takes_an_address_unless_the_guest_defends_it(void **sta
 	assert_false(has(&l, OLD));
 }
 
-static void an_expected_address_is_confirmed_or_expires(void **state KEDGE_UNUSED)
+static void an_expected_address_is_confirmed_or_expires(void **)
 {
 	struct learned l = {0};
 
@@ -137,7 +137,7 @@ static void an_expected_address_is_confirmed_or_expires(void **state KEDGE_UNUSE
 	assert_int_equal(learned_find(&l, NEW)->state, LEARNED_OWN);
 }
 
-static void a_flood_displaces_neither_the_first_address_nor_the_other_family(void **state KEDGE_UNUSED)
+static void a_flood_displaces_neither_the_first_address_nor_the_other_family(void **)
 {
 	char address[LAN_ADDRESS_BYTES_MAX];
 	struct learned l = {0};
@@ -156,7 +156,7 @@ static void a_flood_displaces_neither_the_first_address_nor_the_other_family(voi
 	assert_true(has(&l, OLD) && has(&l, NEW) && has(&l, V6));
 }
 
-static void the_record_has_ipv4_first_and_every_nic(void **state KEDGE_UNUSED)
+static void the_record_has_ipv4_first_and_every_nic(void **)
 {
 	char text[REASON_BYTES_MAX];
 	struct address_list l = {0};
@@ -181,7 +181,7 @@ static void the_record_has_ipv4_first_and_every_nic(void **state KEDGE_UNUSED)
 	free(l.v);
 }
 
-static void unanswered_dhcp_requests_are_forgotten(void **state KEDGE_UNUSED)
+static void unanswered_dhcp_requests_are_forgotten(void **)
 {
 	struct card nic = {.asked = 5, .asked_at = USEC_PER_SEC};
 

@@ -15,7 +15,7 @@ static int find(const char *address)
 	return lan_guest_path("guest", MAC, address, &path, NULL);
 }
 
-static void test_bridge(void **state KEDGE_UNUSED)
+static void test_bridge(void **)
 {
 	run("ip link add br0 up type bridge && ip link add guest type veth peer name inside &&"
 	    " ip link set guest master br0 up && ip link set inside up &&"
@@ -44,7 +44,7 @@ static void test_bridge(void **state KEDGE_UNUSED)
 	assert_int_equal(find("10.8.0.5"), -ENETUNREACH);
 }
 
-static void test_firewall(void **state KEDGE_UNUSED)
+static void test_firewall(void **)
 {
 	const struct lan_rule rules[] = {
 		{.in = false},

@@ -33,7 +33,7 @@ static unsigned seconds_to_restart(struct health_state s)
 	return n;
 }
 
-static void test_start_period(void **state KEDGE_UNUSED)
+static void test_start_period(void **)
 {
 	struct health_state s = {0};
 
@@ -51,7 +51,7 @@ static void test_start_period(void **state KEDGE_UNUSED)
 	assert_true(probe(&s, true, 1, HEALTH_CRASHED));
 }
 
-static void test_only_consecutive_failures_count(void **state KEDGE_UNUSED)
+static void test_only_consecutive_failures_count(void **)
 {
 	static const struct {
 		bool can_run;
@@ -72,7 +72,7 @@ static void test_only_consecutive_failures_count(void **state KEDGE_UNUSED)
 	}
 }
 
-static void test_panic(void **state KEDGE_UNUSED)
+static void test_panic(void **)
 {
 	static const char output[] = "booting\r\n" PANIC "# ";
 
@@ -85,7 +85,7 @@ static void test_panic(void **state KEDGE_UNUSED)
 	assert_false(health_registers_show_panic("unknown command"));
 }
 
-static void test_http_status(void **state KEDGE_UNUSED)
+static void test_http_status(void **)
 {
 	assert_int_equal(health_http_status("HTTP/1.1 503 Busy", 17), 503);
 	assert_int_equal(health_http_status("HTTP/1.0 200", 11), 0);
@@ -93,7 +93,7 @@ static void test_http_status(void **state KEDGE_UNUSED)
 	assert_int_equal(health_http_status("SSH-2.0- 200", 12), 0);
 }
 
-static void test_a_console_log_stays_in_its_project(void **state KEDGE_UNUSED)
+static void test_a_console_log_stays_in_its_project(void **)
 {
 	char dir[] = "/tmp/kedge-console-XXXXXX", log[64], link[80];
 

@@ -20,7 +20,7 @@
 #include "lan_fixture.h"
 #include "who_has.h"
 
-static void the_card_is_the_one_with_the_address(void **state KEDGE_UNUSED)
+static void the_card_is_the_one_with_the_address(void **)
 {
 	struct lan_place place = {0};
 	struct err e = {0};
@@ -49,7 +49,7 @@ static void unheard(struct lan *lan, int tap, const char *mac, const char *addre
 	assert_false(lan_poll(lan, &ev));
 }
 
-static void a_guest_is_heard_and_reached(void **state KEDGE_UNUSED)
+static void a_guest_is_heard_and_reached(void **)
 {
 	char device[IFNAMSIZ], other[IFNAMSIZ];
 	struct err e = {0};
@@ -96,7 +96,7 @@ static void a_guest_is_heard_and_reached(void **state KEDGE_UNUSED)
 
 /* The machine has no part in a guest's card, also while nobody has it open, and its own device for guests is theirs
  * alone: else the network would learn the node's address at the wrong place. */
-static void the_network_learns_one_place(void **state KEDGE_UNUSED)
+static void the_network_learns_one_place(void **)
 {
 	char device[IFNAMSIZ], left[IFNAMSIZ], card[18], command[128];
 	struct err e = {0};
@@ -129,7 +129,7 @@ static void the_network_learns_one_place(void **state KEDGE_UNUSED)
 }
 
 /* Containers have a /dev in which nobody makes the file that libvirt opens. */
-static void a_dev_without_the_kernel(void **state KEDGE_UNUSED)
+static void a_dev_without_the_kernel(void **)
 {
 	pid_t pid = fork();
 	char device[IFNAMSIZ], name[32];
@@ -166,7 +166,7 @@ static bool gets_from(int tap, const char *mac)
 
 /* What changes at the node's card while guests are on it: addresses, also where the machine answers for each at its own
  * device only, and the size of frames. Neighbours that look for a guest by IPv6 ask by multicast. */
-static void a_card_that_changes(void **state KEDGE_UNUSED)
+static void a_card_that_changes(void **)
 {
 	char device[IFNAMSIZ], node[IFNAMSIZ], own[18], command[128];
 	struct err e = {0};
@@ -215,7 +215,7 @@ static void a_card_that_changes(void **state KEDGE_UNUSED)
 }
 
 /* Given an address, it speaks as no other, and others do not speak as it; what it sends in a VLAN goes nowhere. */
-static void a_guest_has_limits(void **state KEDGE_UNUSED)
+static void a_guest_has_limits(void **)
 {
 	const struct lan_limits own = {
 		.address = "10.7.0.57",
@@ -254,7 +254,7 @@ static void a_guest_has_limits(void **state KEDGE_UNUSED)
 }
 
 /* Another machine got the address that the guest had: this node must find it where it is. */
-static void an_address_changes_hands(void **state KEDGE_UNUSED)
+static void an_address_changes_hands(void **)
 {
 	char one[IFNAMSIZ], two[IFNAMSIZ];
 	struct err e = {0};
@@ -340,7 +340,7 @@ static int plug_in(struct lan *lan, const char *expected, char ret_device[IFNAMS
 	return tap;
 }
 
-static void a_migrated_guest_is_solicited_over_ipv6(void **state KEDGE_UNUSED)
+static void a_migrated_guest_is_solicited_over_ipv6(void **)
 {
 	struct lan *lan = lan_open("/d/libvirt", "10.7.0.1:7443", notify, NULL);
 	char device[IFNAMSIZ], node[IFNAMSIZ], source[INET6_ADDRSTRLEN];
@@ -358,7 +358,7 @@ static void a_migrated_guest_is_solicited_over_ipv6(void **state KEDGE_UNUSED)
 	run("ip addr del fd07::1/64 dev eth0 && ip addr del fd08::1/64 dev eth0");
 }
 
-static void a_silent_guest_is_asked(void **state KEDGE_UNUSED)
+static void a_silent_guest_is_asked(void **)
 {
 	struct lan *lan = lan_open("/d/libvirt", "10.7.0.1:7443", notify, NULL);
 	char device[IFNAMSIZ], node[IFNAMSIZ];
@@ -377,7 +377,7 @@ static void a_silent_guest_is_asked(void **state KEDGE_UNUSED)
 }
 
 /* The node's macvlan outlives lan_close(), and the next test would inherit its routes. */
-static int remove_macvlan(void **state KEDGE_UNUSED)
+static int remove_macvlan(void **)
 {
 	char device[IFNAMSIZ];
 

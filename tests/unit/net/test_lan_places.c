@@ -24,7 +24,7 @@
 #include "lan_fixture.h"
 
 /* Its device is made once, by whoever needs it first. Kernels without VLANs say so. */
-static void a_vlan_on_a_card(void **state KEDGE_UNUSED)
+static void a_vlan_on_a_card(void **)
 {
 	const struct lan_network network = {.name = "tills", .card = "eth0", .vlan = 20};
 	struct lan_place place = {0};
@@ -85,7 +85,7 @@ static void is_refused(const struct lan_network *network, const char *why)
 }
 
 /* A bridge that keeps guests waiting, or that would put them into the wrong VLAN, is none for them. */
-static void a_bridge_that_guests_cannot_use(void **state KEDGE_UNUSED)
+static void a_bridge_that_guests_cannot_use(void **)
 {
 	struct lan_network network = {.name = "tills", .is_bridge = true, .card = "bridge0", .vlan = 20};
 	struct lan_place place;
@@ -138,7 +138,7 @@ static void check_trunk(const char *device)
 }
 
 /* From its first frame on the guest is in its VLAN, and in no other. */
-static void a_vlan_of_a_bridge(void **state KEDGE_UNUSED)
+static void a_vlan_of_a_bridge(void **)
 {
 	const struct lan_network network = {.name = "tills", .is_bridge = true, .card = "bridge0", .vlan = 20};
 	const struct lan_place other = {.is_bridge = true, .card = "bridge0", .vlan = 30};
@@ -217,7 +217,7 @@ static void await_network_doubt(struct lan *lan, const char *text)
 }
 
 /* What no other way finds out is found by its effect. */
-static void a_guest_gets_no_address(void **state KEDGE_UNUSED)
+static void a_guest_gets_no_address(void **)
 {
 	char device[IFNAMSIZ], doubt[REASON_BYTES_MAX];
 	struct err e = {0};
@@ -263,7 +263,7 @@ static void a_guest_gets_no_address(void **state KEDGE_UNUSED)
 	"nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }'"
 
 /* The node's own address is on it, so it is good enough for guests that have nowhere else to go. */
-static void a_node_on_a_slow_bridge(void **state KEDGE_UNUSED)
+static void a_node_on_a_slow_bridge(void **)
 {
 	struct lan *lan;
 
@@ -276,7 +276,7 @@ static void a_node_on_a_slow_bridge(void **state KEDGE_UNUSED)
 }
 
 /* Docker's firewall drops what is forwarded, with br_netfilter also from port to port of a bridge. */
-static void a_firewall_that_drops_guests(void **state KEDGE_UNUSED)
+static void a_firewall_that_drops_guests(void **)
 {
 	const struct passage p = {.devices = {"kpass0", "kpass1"}};
 
@@ -321,7 +321,7 @@ static unsigned probe(struct lan *lan, char doubt[REASON_BYTES_MAX])
 	return indexes[1] - indexes[0] - 1;
 }
 
-static void only_a_changed_firewall_is_probed_again(void **state KEDGE_UNUSED)
+static void only_a_changed_firewall_is_probed_again(void **)
 {
 	struct lan lan = {.run = "/d/libvirt", .listen = "10.7.0.1:7443", .lock = PTHREAD_MUTEX_INITIALIZER};
 	char doubt[REASON_BYTES_MAX];
@@ -383,7 +383,7 @@ static void await_doubt(struct calls *c, const char *network, const char *text)
 #define PORT "nft 'add table netdev port; add chain netdev port in { type filter hook ingress device"
 
 /* Switches that let one address through, and a port in another VLAN than that of the other node. */
-static void a_port_that_guests_cannot_use(void **state KEDGE_UNUSED)
+static void a_port_that_guests_cannot_use(void **)
 {
 	struct calls *nodes[2];
 	char own[18], command[256];

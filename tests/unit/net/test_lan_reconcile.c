@@ -160,7 +160,7 @@ static void add_guest(const struct lan_place *place)
 
 /* ---- nftables ---- */
 
-static void tables(void **state KEDGE_UNUSED)
+static void tables(void **)
 {
 	const char *guest = "nft list table netdev $GUEST";
 
@@ -177,7 +177,7 @@ static void tables(void **state KEDGE_UNUSED)
 	EVENTUALLY(!says("nft list tables", "table") && holder() == 0);
 }
 
-static void tables_outlive_the_agent(void **state KEDGE_UNUSED)
+static void tables_outlive_the_agent(void **)
 {
 	add_guest(&eth0);
 	run("nft list table netdev $GUEST >$DATA/before");
@@ -191,7 +191,7 @@ static void tables_outlive_the_agent(void **state KEDGE_UNUSED)
 	assert_false(says("nft list ruleset | grep 'dport 22'", "dport"));
 }
 
-static void a_failed_holder_is_replaced(void **state KEDGE_UNUSED)
+static void a_failed_holder_is_replaced(void **)
 {
 	int32_t pid;
 
@@ -206,7 +206,7 @@ static void a_failed_holder_is_replaced(void **state KEDGE_UNUSED)
 }
 
 /* An older kedged listens on the control socket but never connects to the holder. */
-static void a_rollback_unlocks_the_tables(void **state KEDGE_UNUSED)
+static void a_rollback_unlocks_the_tables(void **)
 {
 	struct sockaddr_un at = {.sun_family = AF_UNIX};
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -224,7 +224,7 @@ static void a_rollback_unlocks_the_tables(void **state KEDGE_UNUSED)
 
 /* ---- devices ---- */
 
-static void the_route_to_a_guest(void **state KEDGE_UNUSED)
+static void the_route_to_a_guest(void **)
 {
 	char mac[18];
 
@@ -253,20 +253,20 @@ static bool is_reported_lost(void)
 }
 
 /* The thread then never learns the device's uplink. */
-static void a_device_lost_before_its_first_check(void **state KEDGE_UNUSED)
+static void a_device_lost_before_its_first_check(void **)
 {
 	lan_watch(lan, "web", device, MAC, "");
 	EVENTUALLY(is_reported_lost());
 }
 
-static void a_port_detached_before_its_first_check(void **state KEDGE_UNUSED)
+static void a_port_detached_before_its_first_check(void **)
 {
 	run("ip tuntap add $GUEST mode tap");
 	lan_watch(lan, "web", device, MAC, "");
 	EVENTUALLY(is_reported_lost());
 }
 
-static void vlans(void **state KEDGE_UNUSED)
+static void vlans(void **)
 {
 	const struct lan_network network = {.name = "tills", .card = "eth0", .vlan = 20};
 	const char *show = "bridge vlan show dev $GUEST";
@@ -280,7 +280,7 @@ static void vlans(void **state KEDGE_UNUSED)
 	is_restored("ip link del eth0.20", "VLAN", "ip link show eth0.20", ",UP");
 }
 
-static void carrier(void **state KEDGE_UNUSED)
+static void carrier(void **)
 {
 	const struct lan_network network = {.name = "tills", .card = "br0", .is_bridge = true};
 	char doubt[REASON_BYTES_MAX];
@@ -309,7 +309,7 @@ static struct lan_network managed(uint8_t number, bool encrypt)
 	return n;
 }
 
-static void a_managed_network(void **state KEDGE_UNUSED)
+static void a_managed_network(void **)
 {
 	const struct lan_network network = managed(1, false);
 	const char *forwarding = "cat /proc/sys/net/ipv4/conf/eth0/forwarding";
@@ -350,7 +350,7 @@ static bool has_ports(const char *first, const char *second, const char *wiregua
 	       says("wg show kw0 listen-port 2>&1", wireguard);
 }
 
-static void encrypted_and_plain_networks(void **state KEDGE_UNUSED)
+static void encrypted_and_plain_networks(void **)
 {
 	if (links_wireguard("probe", NULL) < 0)
 		skip();

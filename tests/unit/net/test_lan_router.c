@@ -92,7 +92,7 @@ static int set_up_cell(void **state)
 	return rc;
 }
 
-static void prefixes_contain_by_bits(void **state KEDGE_UNUSED)
+static void prefixes_contain_by_bits(void **)
 {
 	static const char *const invalid[] = {"", "10.0.0/8", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/-1", "::/129"};
 	struct lan_prefix outer, inner;
@@ -108,7 +108,7 @@ static void prefixes_contain_by_bits(void **state KEDGE_UNUSED)
 	assert_true(lan_prefix_parse("::/0", &outer) && !lan_prefix_contains(&outer, &inner));
 }
 
-static void only_those_who_list_an_extra_address_share_it(void **state KEDGE_UNUSED)
+static void only_those_who_list_an_extra_address_share_it(void **)
 {
 	const struct lan_given a = {.vm = "a", .address = "10.7.0.5", .extra = {"10.7.0.9", "10.7.1.0/24"}};
 	const struct lan_given b = {.vm = "b", .extra = {"10.7.0.0/24"}}, c = {.vm = "c", .forwards = true};
@@ -121,7 +121,7 @@ static void only_those_who_list_an_extra_address_share_it(void **state KEDGE_UNU
 	assert_false(lan_given_reserves(&c, &a, ""));
 }
 
-static void extra_addresses_may_overlap(void **state KEDGE_UNUSED)
+static void extra_addresses_may_overlap(void **)
 {
 	static const struct lan_limits limits = {
 		.address = "10.7.0.5",
@@ -135,7 +135,7 @@ static void extra_addresses_may_overlap(void **state KEDGE_UNUSED)
 	stop(&n);
 }
 
-static void an_address_is_reserved_in_its_segment(void **state KEDGE_UNUSED)
+static void an_address_is_reserved_in_its_segment(void **)
 {
 	const struct lan_given given[] = {{.vm = "a", .network = "alias", .address = "10.7.0.11"},
 					  {.vm = "b", .network = "cell", .address = "10.7.0.22"},
@@ -150,7 +150,7 @@ static void an_address_is_reserved_in_its_segment(void **state KEDGE_UNUSED)
 	stop(&n);
 }
 
-static void a_guest_captures_no_address_of_another_network(void **state KEDGE_UNUSED)
+static void a_guest_captures_no_address_of_another_network(void **)
 {
 	struct node n = start("cell0", NULL, 0);
 
@@ -161,7 +161,7 @@ static void a_guest_captures_no_address_of_another_network(void **state KEDGE_UN
 	stop(&n);
 }
 
-static void only_a_router_becomes_the_gateway(void **state KEDGE_UNUSED)
+static void only_a_router_becomes_the_gateway(void **)
 {
 	struct lan_given fw = {.vm = "fw", .network = "lan", .mac = MAC, .address = GATEWAY};
 	struct node n;
@@ -205,7 +205,7 @@ static void only_a_router_becomes_the_gateway(void **state KEDGE_UNUSED)
 	run("ip route flush scope global");
 }
 
-static void ipv6_routes_follow_the_router(void **state KEDGE_UNUSED)
+static void ipv6_routes_follow_the_router(void **)
 {
 	const struct lan_given fw = {.vm = "fw", .network = "lan", .mac = MAC, .forwards = true, .extra = {"fe80::1"}};
 	char own[IFNAMSIZ];

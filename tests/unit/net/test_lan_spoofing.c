@@ -168,7 +168,7 @@ static void check_frames(const char *device, int tap, bool is_tap)
 	(void)close(tap);
 }
 
-static void on_a_macvtap(void **state KEDGE_UNUSED)
+static void on_a_macvtap(void **)
 {
 	struct err e = {0};
 
@@ -176,7 +176,7 @@ static void on_a_macvtap(void **state KEDGE_UNUSED)
 	check_frames("guest0", open_tap("guest0"), false);
 }
 
-static void on_a_tap(void **state KEDGE_UNUSED)
+static void on_a_tap(void **)
 {
 	struct ifreq request = {.ifr_name = "guest1", .ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR};
 	int tap = open("/dev/net/tun", O_RDWR | O_CLOEXEC);

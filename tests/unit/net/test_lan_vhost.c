@@ -92,7 +92,7 @@ static void send_question(int kick, const char *mac, const char *address)
 	assert_int_not_equal(memory.used.idx, before);
 }
 
-static void the_kernel_carries_a_guests_frames(void **state KEDGE_UNUSED)
+static void the_kernel_carries_a_guests_frames(void **)
 {
 	int vhost = open("/dev/vhost-net", O_RDWR | O_CLOEXEC), kick = eventfd(0, EFD_CLOEXEC), tap;
 	struct lan_event ev = {0};

@@ -62,7 +62,7 @@ static unsigned blamed(const struct site *s, bool as_sick)
 	return set;
 }
 
-static void only_the_lossy_port_is_blamed(void **state KEDGE_UNUSED)
+static void only_the_lossy_port_is_blamed(void **)
 {
 	for (unsigned i = 0; i < MEMBERS * MEMBERS * 3 * 3; i++) {
 		static const double losses[] = {0.05, 0.1, 0.3};
@@ -84,7 +84,7 @@ static void only_the_lossy_port_is_blamed(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_lossy_switch_blames_nobody(void **state KEDGE_UNUSED)
+static void a_lossy_switch_blames_nobody(void **)
 {
 	struct site *s = site_new(1);
 
@@ -94,7 +94,7 @@ static void a_lossy_switch_blames_nobody(void **state KEDGE_UNUSED)
 	free(s);
 }
 
-static void congestion_makes_nobody_sick(void **state KEDGE_UNUSED)
+static void congestion_makes_nobody_sick(void **)
 {
 	struct site *s = site_new(1);
 
@@ -104,7 +104,7 @@ static void congestion_makes_nobody_sick(void **state KEDGE_UNUSED)
 	free(s);
 }
 
-static void only_recurring_outages_count(void **state KEDGE_UNUSED)
+static void only_recurring_outages_count(void **)
 {
 	struct site *s = site_new(1);
 
@@ -123,7 +123,7 @@ static void only_recurring_outages_count(void **state KEDGE_UNUSED)
 	free(s);
 }
 
-static void a_direct_cable_clears_no_port(void **state KEDGE_UNUSED)
+static void a_direct_cable_clears_no_port(void **)
 {
 	struct site *s = site_new(1);
 
@@ -135,7 +135,7 @@ static void a_direct_cable_clears_no_port(void **state KEDGE_UNUSED)
 	free(s);
 }
 
-static void no_two_nodes_each_reach_more(void **state KEDGE_UNUSED)
+static void no_two_nodes_each_reach_more(void **)
 {
 	struct site *s = site_new(1);
 

@@ -35,7 +35,7 @@ static bool runs(const char *command)
 	return system(command) == 0; // NOLINT(cert-env33-c): the words are this file's own
 }
 
-static void notify(void *ctx KEDGE_UNUSED)
+static void notify(void *)
 {
 }
 
@@ -186,12 +186,12 @@ static int reach_each_other(bool encrypt)
 	return WEXITSTATUS(status[0]);
 }
 
-static void two_nodes(void **state KEDGE_UNUSED)
+static void two_nodes(void **)
 {
 	assert_int_equal(reach_each_other(false), 0);
 }
 
-static void encrypted(void **state KEDGE_UNUSED)
+static void encrypted(void **)
 {
 	int rc = reach_each_other(true);
 
@@ -236,7 +236,7 @@ static bool connects(uint16_t port)
 	assert_true(tries < TRIES / 10)
 
 /* A guest reaches its node's names and addresses, and neither its other ports nor another network of the cluster. */
-static void a_guest_and_its_node(void **state KEDGE_UNUSED)
+static void a_guest_and_its_node(void **)
 {
 	const struct passage p = {.devices = {"kpass0", "kpass1"}};
 	static const _Atomic bool is_stopping = true;
@@ -263,7 +263,7 @@ static void a_guest_and_its_node(void **state KEDGE_UNUSED)
 }
 
 /* Whoever knows the number and the port of the tunnel is still not in the network, but for the nodes. */
-static void a_stranger_with_a_tunnel(void **state KEDGE_UNUSED)
+static void a_stranger_with_a_tunnel(void **)
 {
 	const char *others[] = {"10.7.0.2", NULL}, *nodes[] = {"10.7.0.3", NULL};
 	const struct links_tunnel t = {
@@ -297,7 +297,7 @@ static void becomes(const char *command, bool wanted)
 
 #define SERVES(port) "ss -Hlun 'sport = :" port "' | grep -q ."
 
-static void the_gateway_and_dhcp_can_be_left_out(void **state KEDGE_UNUSED)
+static void the_gateway_and_dhcp_can_be_left_out(void **)
 {
 	struct lan_network n = {.name = "back", .card = "kn5", .is_bridge = true, .number = 5, .subnet = "10.9.0.0/24"};
 	struct lan *lan;
@@ -337,7 +337,7 @@ static void the_gateway_and_dhcp_can_be_left_out(void **state KEDGE_UNUSED)
 	assert_null(lan_close(lan));
 }
 
-static int enter(void **state KEDGE_UNUSED)
+static int enter(void **)
 {
 	char name[32];
 
@@ -348,17 +348,17 @@ static int enter(void **state KEDGE_UNUSED)
 		       : -1;
 }
 
-static int leave(void **state KEDGE_UNUSED)
+static int leave(void **)
 {
 	return runs("ip netns del $OTHER") ? 0 : -1;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	return mkdtemp(folder) ? 0 : -1;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	char command[64];
 

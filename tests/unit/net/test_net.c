@@ -154,7 +154,7 @@ static void newer_link_ends_the_older(void **state)
 	stop(&ends[0], &ends[1]);
 }
 
-static void an_address_that_is_none(void **state KEDGE_UNUSED)
+static void an_address_that_is_none(void **)
 {
 	static const char *const all[] = {"0.0.0.0:7443", "[::]:7443", "[0::0]:1", ":::7443"};
 	static const char *const one[] = {"10.0.0.0:7443", "127.0.0.1:7443", "[::1]:7443", "0.0.0.0", ""};

@@ -44,7 +44,7 @@ static void expect(const struct network_reports *r, node_id_t node, uint32_t lac
 		fail_msg("n%u has '%s' instead of '%s'", node, w.text, text);
 }
 
-static void a_node_that_reports_nothing_cuts_nothing(void **state KEDGE_UNUSED)
+static void a_node_that_reports_nothing_cuts_nothing(void **)
 {
 	struct network_reports r = site();
 
@@ -53,7 +53,7 @@ static void a_node_that_reports_nothing_cuts_nothing(void **state KEDGE_UNUSED)
 	assert_int_equal(judge(&r, 1, 0).cut_from, 0);
 }
 
-static void the_node_that_has_lost_more_peers_is_at_fault(void **state KEDGE_UNUSED)
+static void the_node_that_has_lost_more_peers_is_at_fault(void **)
 {
 	struct network_reports r = site();
 
@@ -65,7 +65,7 @@ static void the_node_that_has_lost_more_peers_is_at_fault(void **state KEDGE_UNU
 	assert_int_equal(judge(&r, 1, 0).cut_from, N2);
 }
 
-static void among_equals_it_is_the_receiver_or_both(void **state KEDGE_UNUSED)
+static void among_equals_it_is_the_receiver_or_both(void **)
 {
 	struct network_reports r = site();
 
@@ -78,7 +78,7 @@ static void among_equals_it_is_the_receiver_or_both(void **state KEDGE_UNUSED)
 	expect(&r, 3, 0, "");
 }
 
-static void an_isolated_site_is_not_broken(void **state KEDGE_UNUSED)
+static void an_isolated_site_is_not_broken(void **)
 {
 	const uint32_t all = UPSTREAM_ROUTE | UPSTREAM_DNS | UPSTREAM_RESOLVER;
 	struct network_reports r = site();
@@ -94,7 +94,7 @@ static void an_isolated_site_is_not_broken(void **state KEDGE_UNUSED)
 	assert_false(judge(&r, 1, UPSTREAM_RESOLVER).is_everywhere);
 }
 
-static void a_cut_explains_missing_leases_but_hides_no_other_fault(void **state KEDGE_UNUSED)
+static void a_cut_explains_missing_leases_but_hides_no_other_fault(void **)
 {
 	struct network_reports r = site();
 	struct peer_wait w = {.text = "local", .unreached = N1, .unheard = N1};
@@ -110,7 +110,7 @@ static void a_cut_explains_missing_leases_but_hides_no_other_fault(void **state 
 	assert_true(w.is_cut && !w.is_dhcp);
 }
 
-static void a_cut_ends_with_its_other_nodes(void **state KEDGE_UNUSED)
+static void a_cut_ends_with_its_other_nodes(void **)
 {
 	struct scheduler_node node = {
 		.node = 2, .doubts = NETWORK_BIT(0) | NETWORK_BIT(1), .cuts = NETWORK_BIT(1), .cut_from = N1 | N3};

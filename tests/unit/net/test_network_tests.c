@@ -36,7 +36,7 @@ static void await_contact(struct heartbeat h[2])
 	}
 }
 
-static void both_ends_notice_a_loss_and_its_direction(void **state KEDGE_UNUSED)
+static void both_ends_notice_a_loss_and_its_direction(void **)
 {
 	struct heartbeat h[2] = {0};
 
@@ -90,7 +90,7 @@ static void respond(int server, const struct dns_test *t, int code)
 	assert_int_equal(poll(&(struct pollfd){.fd = t->fd, .events = POLLIN}, 1, WAIT_MS), 1);
 }
 
-static void a_silent_dnsmasq_fails_after_several_queries(void **state KEDGE_UNUSED)
+static void a_silent_dnsmasq_fails_after_several_queries(void **)
 {
 	struct dns_test t = {0};
 	int server = open_server(), queries = 0;
@@ -124,7 +124,7 @@ static int pass(struct upstream_test *t, int server, int ticks, int code)
 }
 
 /* The nodes' queries are out of step. Neither may report success while the other reports a lack. */
-static void an_outage_of_the_site_accuses_no_node(void **state KEDGE_UNUSED)
+static void an_outage_of_the_site_accuses_no_node(void **)
 {
 	int server = open_server();
 
@@ -150,7 +150,7 @@ static void an_outage_of_the_site_accuses_no_node(void **state KEDGE_UNUSED)
 	(void)close(server);
 }
 
-static void a_refusal_and_the_default_route_are_noticed(void **state KEDGE_UNUSED)
+static void a_refusal_and_the_default_route_are_noticed(void **)
 {
 	struct upstream_test t = {0};
 	int server = open_server();

@@ -16,20 +16,19 @@
 #define TRIES    3000
 #define PAUSE_US 20000
 
-static void no_addresses(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED,
-			 char ret[REASON_BYTES_MAX])
+static void no_addresses(void *, const char *, uint64_t, char ret[REASON_BYTES_MAX])
 {
 	ret[0] = '\0';
 }
 
-static void one_nic(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, struct hypervisor_cards *ret)
+static void one_nic(void *, const char *, struct hypervisor_cards *ret)
 {
 	static const struct hypervisor_cards nics = {.n = 1, .v = {{.mac = MAC}}};
 
 	*ret = nics;
 }
 
-static uint64_t one_change(void *ctx KEDGE_UNUSED)
+static uint64_t one_change(void *)
 {
 	return 1;
 }
@@ -44,7 +43,7 @@ static void await_request(uv_loop_t *loop, struct cards *c, struct hypervisor_vm
 }
 
 /* The hypervisor reports a new device, but it is gone when the agent reads the report. */
-static void a_device_deleted_right_after_its_creation_is_requested_again(void **state KEDGE_UNUSED)
+static void a_device_deleted_right_after_its_creation_is_requested_again(void **)
 {
 	static struct hypervisor_event plugged = {.kind = HYPERVISOR_CARDS, .vm = "web", .gen = 1, .slots = 1};
 	static struct hypervisor_vm request;

@@ -15,7 +15,7 @@ void (*in_flight)(void);
 
 /* ---- what the leader asks of others ---- */
 
-int consensus_propose(struct consensus *c KEDGE_UNUSED, const void *entry, size_t len, consensus_done cb, void *ctx)
+int consensus_propose(struct consensus *, const void *entry, size_t len, consensus_done cb, void *ctx)
 {
 	assert_null(done); /* there is one volume */
 	buf_append(&entries, entry, len);
@@ -25,18 +25,17 @@ int consensus_propose(struct consensus *c KEDGE_UNUSED, const void *entry, size_
 	return 0;
 }
 
-bool consensus_is_idle(const struct consensus *c KEDGE_UNUSED)
+bool consensus_is_idle(const struct consensus *)
 {
 	return !done;
 }
 
-bool node_is_settled(const struct node *node KEDGE_UNUSED)
+bool node_is_settled(const struct node *)
 {
 	return !done;
 }
 
-bool lease_leader_may_take(const struct lease_leader *l KEDGE_UNUSED, const struct consensus_view *raft KEDGE_UNUSED,
-			   node_id_t owner, usec_t at KEDGE_UNUSED)
+bool lease_leader_may_take(const struct lease_leader *, const struct consensus_view *, node_id_t owner, usec_t)
 {
 	return !up[owner];
 }
@@ -46,32 +45,31 @@ bool node_is_over(const struct node *node, node_id_t id)
 	return node_is_settled(node) && !up[id];
 }
 
-bool node_lease_is_fresh(const struct node *node KEDGE_UNUSED, node_id_t id)
+bool node_lease_is_fresh(const struct node *, node_id_t id)
 {
 	return up[id];
 }
 
-enum pool_state node_pool_state(const struct node *node KEDGE_UNUSED, node_id_t id, const char *name KEDGE_UNUSED)
+enum pool_state node_pool_state(const struct node *, node_id_t id, const char *)
 {
 	return id == failing ? POOL_FAILING : POOL_OK;
 }
 
-const struct store_vm *node_find_vm(const struct node *node KEDGE_UNUSED, const char *name KEDGE_UNUSED)
+const struct store_vm *node_find_vm(const struct node *, const char *)
 {
 	return NULL;
 }
 
-void node_leader_propose(struct node *node KEDGE_UNUSED, const struct store_vm *row KEDGE_UNUSED,
-			 struct buf *entry KEDGE_UNUSED)
+void node_leader_propose(struct node *, const struct store_vm *, struct buf *)
 {
 }
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return now;
 }
 
-static usec_t wall_cb(void *ctx KEDGE_UNUSED)
+static usec_t wall_cb(void *)
 {
 	return WALL;
 }
@@ -189,7 +187,7 @@ bool is_good_on(node_id_t node)
 }
 
 /* In sync on 1, which leads, and 2; 3 has room. */
-int set_up(void **state KEDGE_UNUSED)
+int set_up(void **)
 {
 	const struct command_genesis g = {.cluster = "c1", .name = "kedge"};
 	const struct command_volume_create c = {
@@ -224,7 +222,7 @@ int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-int tear_down(void **state KEDGE_UNUSED)
+int tear_down(void **)
 {
 	for (node_id_t i = 0; i <= NODES; i++) {
 		buf_free(&n->leader_nodes[i].volumes);

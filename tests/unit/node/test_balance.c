@@ -93,7 +93,7 @@ static void describe(const struct balance_move *move, struct buf *text)
 			buf_printf(text, "%u", id);
 }
 
-static void table(void **state KEDGE_UNUSED)
+static void table(void **)
 {
 	for (const struct situation *s = situations; s < situations + ARRAY_LEN(situations); s++) {
 		struct buf text = {0};
@@ -179,7 +179,7 @@ static size_t settle(const struct situation *s)
 	return moves;
 }
 
-static void settles_within_the_rules(void **state KEDGE_UNUSED)
+static void settles_within_the_rules(void **)
 {
 	size_t moves = 0, freed = 0;
 
@@ -198,7 +198,7 @@ static void settles_within_the_rules(void **state KEDGE_UNUSED)
 }
 
 /* Noise may tip a few more moves, but moves nothing back and forth. */
-static void noise_does_not_keep_vms_moving(void **state KEDGE_UNUSED)
+static void noise_does_not_keep_vms_moving(void **)
 {
 	for (unsigned short seed = 0; seed < SEEDS / 10; seed++) {
 		struct situation s = generate(seed);

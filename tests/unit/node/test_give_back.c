@@ -23,55 +23,55 @@ static bool ready;
 static unsigned starts, reports, presses, kills;
 static struct peer_stopped stopped;
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return now;
 }
 
-static void save_cb(void *ctx KEDGE_UNUSED, uint64_t seq KEDGE_UNUSED)
+static void save_cb(void *, uint64_t)
 {
 }
 
-static void send_cb(void *ctx KEDGE_UNUSED, node_id_t to KEDGE_UNUSED, const void *p, size_t len)
+static void send_cb(void *, node_id_t, const void *p, size_t len)
 {
 	if (message_decode(&peer_stopped_type, p, len, &stopped, NULL) == 0)
 		reports++;
 }
 
-static bool serve_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+static bool serve_cb(void *, const struct store_vm *)
 {
 	return ready;
 }
 
-static usec_t progress_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+static usec_t progress_cb(void *, const struct store_vm *)
 {
 	return progress;
 }
 
-static void start_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+static void start_cb(void *, const struct store_vm *)
 {
 	starts++;
 }
 
-static void kick_cb(void *ctx KEDGE_UNUSED)
+static void kick_cb(void *)
 {
 }
 
-static void slot_cb(void *ctx KEDGE_UNUSED, size_t slot KEDGE_UNUSED)
+static void slot_cb(void *, size_t)
 {
 }
 
-static void shutdown_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void shutdown_cb(void *, const char *, uint64_t)
 {
 	presses++;
 }
 
-static void kill_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void kill_cb(void *, const char *, uint64_t)
 {
 	kills++;
 }
 
-static void resume_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void resume_cb(void *, const char *, uint64_t)
 {
 }
 
@@ -116,7 +116,7 @@ static void begin(void)
 }
 
 /* A VM that was placed on node 2, whose lease is valid. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	struct command_genesis g = {.cluster = "c1", .name = "kedge"};
 	struct command_vm_put vm = {.name = "a",
@@ -149,7 +149,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	n = node_free(n);
 	f.s = store_close(f.s);
@@ -162,7 +162,7 @@ static void after(usec_t time)
 	turn();
 }
 
-static void without_its_files_it_is_given_back(void **state KEDGE_UNUSED)
+static void without_its_files_it_is_given_back(void **)
 {
 	after(FILES_WAIT - 1);
 	assert_int_equal(reports, 0);
@@ -174,7 +174,7 @@ static void without_its_files_it_is_given_back(void **state KEDGE_UNUSED)
 	assert_non_null(strstr(stopped.reason, "kernel"));
 }
 
-static void what_comes_slowly_is_waited_for(void **state KEDGE_UNUSED)
+static void what_comes_slowly_is_waited_for(void **)
 {
 	for (unsigned i = 0; i < 20; i++) {
 		after(FILES_WAIT - 1);
@@ -188,7 +188,7 @@ static void what_comes_slowly_is_waited_for(void **state KEDGE_UNUSED)
 }
 
 /* Its engine or its disk has other remedies. */
-static void a_disk_is_waited_for(void **state KEDGE_UNUSED)
+static void a_disk_is_waited_for(void **)
 {
 	progress = 0;
 	after(100 * FILES_WAIT);
@@ -199,7 +199,7 @@ static void a_disk_is_waited_for(void **state KEDGE_UNUSED)
 }
 
 /* END, or an administrator's restart, while it waits. */
-static void one_that_shall_end_is_given_back(void **state KEDGE_UNUSED)
+static void one_that_shall_end_is_given_back(void **)
 {
 	struct command_vm_end end = {.vm = "a", .gen = 2};
 
@@ -212,7 +212,7 @@ static void one_that_shall_end_is_given_back(void **state KEDGE_UNUSED)
 	assert_int_equal(starts, 0);
 }
 
-static void an_overdue_start_is_killed(void **state KEDGE_UNUSED)
+static void an_overdue_start_is_killed(void **)
 {
 	ready = true;
 	after(1);
@@ -230,7 +230,7 @@ static void an_overdue_start_is_killed(void **state KEDGE_UNUSED)
 	assert_non_null(strstr(stopped.reason, "did not start"));
 }
 
-static void a_large_guest_has_longer(void **state KEDGE_UNUSED)
+static void a_large_guest_has_longer(void **)
 {
 	struct command_vm_put put = n->vms[0].spec;
 
@@ -254,7 +254,7 @@ static bool says_it_can_fail_over(void)
 	return strstr(last.text, "can fail over") != NULL;
 }
 
-static void a_failover_is_announced_once_it_is_armed(void **state KEDGE_UNUSED)
+static void a_failover_is_announced_once_it_is_armed(void **)
 {
 	struct command_movable movable = {.vm = "a", .mver = n->vms[0].mver};
 	struct command_want_movable want = {.vm = "a"};
@@ -272,7 +272,7 @@ static void a_failover_is_announced_once_it_is_armed(void **state KEDGE_UNUSED)
 }
 
 /* Agent, guard and engine were ended at once, and nobody had the page any more (L14, L17). */
-static void a_guest_whose_slot_was_lost_goes_on(void **state KEDGE_UNUSED)
+static void a_guest_whose_slot_was_lost_goes_on(void **)
 {
 	struct guard_slot *s = guard_slot(&page, 0);
 
@@ -303,7 +303,7 @@ static void want(bool run)
 }
 
 /* Stopped and started again before it has ended, it goes on, and the next stop gives it its time again. */
-static void a_stop_that_was_taken_back_is_over(void **state KEDGE_UNUSED)
+static void a_stop_that_was_taken_back_is_over(void **)
 {
 	char shown[16];
 

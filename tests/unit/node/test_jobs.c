@@ -44,8 +44,8 @@ static int update(unsigned number, enum job_action action, uint32_t attempt)
 
 static bool decide(void)
 {
-	static const struct job_node nodes[NODES_MAX + 1] = {
-		[1] = {.is_available = true}, [2] = {.is_available = true, .runs_vms = true}};
+	static const struct job_node nodes[NODES_MAX + 1] = {[1] = {.is_available = true},
+							     [2] = {.is_available = true, .runs_vms = true}};
 	struct command_job_update c;
 	struct store_job *jobs;
 	size_t n = store_jobs(store, &jobs);

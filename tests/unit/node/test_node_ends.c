@@ -11,7 +11,7 @@
 
 #define AT(seconds) ((usec_t)(seconds) * USEC_PER_SEC)
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return AT(100);
 }
@@ -33,7 +33,7 @@ static struct instance_end end_if_leading_since(usec_t since)
 	return end;
 }
 
-static void the_last_request_bounds_the_time(void **state KEDGE_UNUSED)
+static void the_last_request_bounds_the_time(void **)
 {
 	struct instance_end end = end_if_leading_since(AT(70));
 
@@ -41,7 +41,7 @@ static void the_last_request_bounds_the_time(void **state KEDGE_UNUSED)
 	assert_int_equal(end.uncertainty, timing_lan.lease);
 }
 
-static void a_request_in_an_earlier_term_does_not(void **state KEDGE_UNUSED)
+static void a_request_in_an_earlier_term_does_not(void **)
 {
 	struct instance_end end = end_if_leading_since(AT(95));
 

@@ -63,7 +63,7 @@ static void a_growth_completes_within_the_cold_start(void **state)
 	}
 }
 
-static void a_growth_waits_for_a_late_replica(void **state KEDGE_UNUSED)
+static void a_growth_waits_for_a_late_replica(void **)
 {
 	restore();
 	assert_int_equal(apply(&f, &command_volume_grow_type, &(struct command_volume_grow){"disk", 2 << 20}), 0);
@@ -77,7 +77,7 @@ static void report_stale(void)
 	report_epoch(3, 10, 0);
 }
 
-static void a_report_that_overtakes_the_cold_start_leaves_no_stale_replica_in_sync(void **state KEDGE_UNUSED)
+static void a_report_that_overtakes_the_cold_start_leaves_no_stale_replica_in_sync(void **)
 {
 	restore();
 	report_epoch(1, 20, 0);
@@ -87,7 +87,7 @@ static void a_report_that_overtakes_the_cold_start_leaves_no_stale_replica_in_sy
 }
 
 /* The leader's report for a replica that cannot be opened has no epochs. */
-static void a_replica_of_unknown_age_is_kept(void **state KEDGE_UNUSED)
+static void a_replica_of_unknown_age_is_kept(void **)
 {
 	restore();
 	report_epoch(1, 20, 0);
@@ -97,7 +97,7 @@ static void a_replica_of_unknown_age_is_kept(void **state KEDGE_UNUSED)
 }
 
 /* Node 1 was resyncing from node 3. It raises the epoch only while it sees no other member. */
-static void a_partial_primary_overwrites_no_replica(void **state KEDGE_UNUSED)
+static void a_partial_primary_overwrites_no_replica(void **)
 {
 	restore();
 	report_epochs(1, 15, 20, 0);
@@ -114,7 +114,7 @@ static bool reveals_rollback(node_id_t node, uint32_t epoch)
 	return store_report_reveals_rollback(&v, store_volume_on(&v, node), &c);
 }
 
-static void no_member_is_added_until_the_primary_has_raised_the_epoch(void **state KEDGE_UNUSED)
+static void no_member_is_added_until_the_primary_has_raised_the_epoch(void **)
 {
 	struct command_volume_change bump = {.id = ID, .from = 1, .kind = 2};
 
@@ -137,7 +137,7 @@ static void no_member_is_added_until_the_primary_has_raised_the_epoch(void **sta
 }
 
 /* The cold start reuses the epoch in which node 2 was active. */
-static void the_cold_start_vouches_for_no_forgotten_epoch(void **state KEDGE_UNUSED)
+static void the_cold_start_vouches_for_no_forgotten_epoch(void **)
 {
 	struct store_volume v;
 	uint32_t image;
@@ -162,7 +162,7 @@ static bool awaits_cold(void)
 	return store_volume_awaits_cold(&v);
 }
 
-static void an_older_replica_does_not_take_over(void **state KEDGE_UNUSED)
+static void an_older_replica_does_not_take_over(void **)
 {
 	uint32_t image;
 
@@ -180,7 +180,7 @@ static void an_older_replica_does_not_take_over(void **state KEDGE_UNUSED)
 	assert_true(is_good_on(1) && !is_good_on(2) && !awaits_cold());
 }
 
-static void a_replica_that_the_row_has_passed_is_kept(void **state KEDGE_UNUSED)
+static void a_replica_that_the_row_has_passed_is_kept(void **)
 {
 	struct command_volume_change change = {.id = ID, .from = 1, .node = 2};
 	uint32_t image;

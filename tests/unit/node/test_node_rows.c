@@ -30,21 +30,21 @@ bool __wrap_sql_row(struct sql *q, sqlite3_stmt *stmt)
 }
 
 /* It follows nobody yet: that is enough to read. */
-void __wrap_consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_view *ret)
+void __wrap_consensus_view(struct consensus *, struct consensus_view *ret)
 {
 	*ret = (struct consensus_view){.term = 1, .applied = f.index};
 }
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return USEC_PER_SEC;
 }
 
-static void kick_cb(void *ctx KEDGE_UNUSED)
+static void kick_cb(void *)
 {
 }
 
-static bool up_cb(void *ctx KEDGE_UNUSED, node_id_t node KEDGE_UNUSED)
+static bool up_cb(void *, node_id_t)
 {
 	return false;
 }
@@ -96,7 +96,7 @@ static uint64_t rows_of_changes(void)
 	return ret;
 }
 
-static void a_change_is_read_and_no_more(void **state KEDGE_UNUSED)
+static void a_change_is_read_and_no_more(void **)
 {
 	const struct node_env env = {
 		.now = now_cb, .page_now = now_cb, .wall = now_cb, .guard_kick = kick_cb, .is_up = up_cb};
@@ -112,7 +112,7 @@ static void a_change_is_read_and_no_more(void **state KEDGE_UNUSED)
 	(void)node_free(n);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	struct command_genesis g = {.cluster = "c1", .name = "kedge"};
 	struct command_node_add add = {.node = 1, .role = "node", .name = "n1", .address = "127.0.0.1:7443"};
@@ -122,7 +122,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return apply(&f, &command_node_add_type, &add);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	(void)store_close(f.s);
 	return 0;

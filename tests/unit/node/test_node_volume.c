@@ -3,7 +3,7 @@
 #include "tests/unit/node/node_volume_fixture.h"
 
 /* A node that died counts as up until its lease is not fresh any more, and just then fewer replicas are asked for. */
-static void fewer_are_wanted_as_the_primary_dies(void **state KEDGE_UNUSED)
+static void fewer_are_wanted_as_the_primary_dies(void **)
 {
 	want(1);
 	run(USEC_PER_SEC);
@@ -16,7 +16,7 @@ static void fewer_are_wanted_as_the_primary_dies(void **state KEDGE_UNUSED)
 	assert_true(is_good_on(2) && row().n_members == 1);
 }
 
-static void the_same_with_long_leases(void **state KEDGE_UNUSED)
+static void the_same_with_long_leases(void **)
 {
 	n->config.timing = &timing_wan;
 	want(1);
@@ -26,7 +26,7 @@ static void the_same_with_long_leases(void **state KEDGE_UNUSED)
 	assert_true(is_good_on(2));
 }
 
-static void a_damaged_primary_hands_over(void **state KEDGE_UNUSED)
+static void a_damaged_primary_hands_over(void **)
 {
 	broken[1] = true;
 	run(USEC_PER_SEC);
@@ -38,7 +38,7 @@ static void a_damaged_primary_hands_over(void **state KEDGE_UNUSED)
 }
 
 /* Neither is worth less than the other, and the row stays as it is. */
-static void both_are_damaged(void **state KEDGE_UNUSED)
+static void both_are_damaged(void **)
 {
 	broken[1] = broken[2] = true;
 	run(MINUTE);
@@ -47,7 +47,7 @@ static void both_are_damaged(void **state KEDGE_UNUSED)
 }
 
 /* Somebody's script asks for one replica and for three in turn, for an hour. */
-static void what_comes_again_and_again_slows_down(void **state KEDGE_UNUSED)
+static void what_comes_again_and_again_slows_down(void **)
 {
 	for (unsigned i = 0; i < 360; i++) {
 		want(i % 2 ? 1 : 3);
@@ -60,7 +60,7 @@ static void what_comes_again_and_again_slows_down(void **state KEDGE_UNUSED)
 }
 
 /* What FORCE gave up stays where it is, however long its node is away. */
-static void what_is_kept_outlives_its_nodes_absence(void **state KEDGE_UNUSED)
+static void what_is_kept_outlives_its_nodes_absence(void **)
 {
 	const struct command_volume_takeover c = {.id = ID, .kind = VOLUME_FORCE, .epoch = row().epoch + 1, .node = 2};
 	const struct command_volume_change out = {.id = ID, .from = 1, .epoch = row().epoch, .node = 2};
@@ -93,7 +93,7 @@ static void power_cut(void)
 	assert_int_equal(n_entries, 0);
 }
 
-static void unused_volume_waits_for_the_report_of_a_late_node(void **state KEDGE_UNUSED)
+static void unused_volume_waits_for_the_report_of_a_late_node(void **)
 {
 	power_cut();
 	up[2] = true;
@@ -104,7 +104,7 @@ static void unused_volume_waits_for_the_report_of_a_late_node(void **state KEDGE
 	assert_true(is_good_on(1) && is_good_on(2));
 }
 
-static void unused_volume_resumes_after_replace_after(void **state KEDGE_UNUSED)
+static void unused_volume_resumes_after_replace_after(void **)
 {
 	power_cut();
 	away[2] = true;
@@ -113,7 +113,7 @@ static void unused_volume_resumes_after_replace_after(void **state KEDGE_UNUSED)
 }
 
 /* To start a VM on 2 would put 1 out of sync, and the cold start after their reports would keep it. */
-static void no_takeover_before_any_report(void **state KEDGE_UNUSED)
+static void no_takeover_before_any_report(void **)
 {
 	for (struct command_level l = {2}; l.level <= FEATURE_KEPT_REPLICAS; l.level++)
 		assert_int_equal(apply(&f, &command_level_type, &l), 0);
@@ -125,7 +125,7 @@ static void no_takeover_before_any_report(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_lead(&n->disk_views[0], 2), MEMBER_NEVER);
 }
 
-static void a_replica_leaves_a_failing_pool(void **state KEDGE_UNUSED)
+static void a_replica_leaves_a_failing_pool(void **)
 {
 	move_to_pool();
 	failing = 2;
@@ -134,7 +134,7 @@ static void a_replica_leaves_a_failing_pool(void **state KEDGE_UNUSED)
 	assert_string_equal(row().members[1].pool, "hdd");
 }
 
-static void a_primary_in_a_failing_pool_keeps_two_others(void **state KEDGE_UNUSED)
+static void a_primary_in_a_failing_pool_keeps_two_others(void **)
 {
 	move_to_pool();
 	failing = 1;

@@ -304,34 +304,34 @@ static void check(const struct situation *table, size_t n, void (*run)(struct wo
 	assert_int_equal(failures, 0);
 }
 
-static void test_starts(void **state KEDGE_UNUSED)
+static void test_starts(void **)
 {
 	check(starts, ARRAY_LEN(starts), run_starts);
 	check(first_starts, ARRAY_LEN(first_starts), run_first_starts);
 	check(reasons, ARRAY_LEN(reasons), run_reasons);
 }
 
-static void test_replicas(void **state KEDGE_UNUSED)
+static void test_replicas(void **)
 {
 	check(replicas, ARRAY_LEN(replicas), run_replicas);
 }
 
-static void test_migrations(void **state KEDGE_UNUSED)
+static void test_migrations(void **)
 {
 	check(migrations, ARRAY_LEN(migrations), run_migrations);
 }
 
-static void test_verdicts(void **state KEDGE_UNUSED)
+static void test_verdicts(void **)
 {
 	check(verdicts, ARRAY_LEN(verdicts), run_verdicts);
 }
 
-static void test_losses(void **state KEDGE_UNUSED)
+static void test_losses(void **)
 {
 	check(losses, ARRAY_LEN(losses), run_losses);
 }
 
-static void a_slow_victim_causes_no_further_preemption(void **state KEDGE_UNUSED)
+static void a_slow_victim_causes_no_further_preemption(void **)
 {
 	struct scheduler_move moves[MOVES_PER_STEP];
 	struct world w;
@@ -346,7 +346,7 @@ static void a_slow_victim_causes_no_further_preemption(void **state KEDGE_UNUSED
 	assert_int_equal(scheduler_plan(&w.view, moves, MOVES_PER_STEP), 0);
 }
 
-static void flapping_begins_and_expires(void **state KEDGE_UNUSED)
+static void flapping_begins_and_expires(void **)
 {
 	/* One tick for each character, with a limit of 3 failures and a period of 5 ticks. */
 	const char *down = "xxx.x.....x.x.x......x";
@@ -394,7 +394,7 @@ static bool survives_restore(const char *rule, const char *as)
 	return survives;
 }
 
-static void a_restored_copy_leaves_its_groups(void **state KEDGE_UNUSED)
+static void a_restored_copy_leaves_its_groups(void **)
 {
 	assert_true(survives_restore("anti-affinity", ""));
 	assert_false(survives_restore("anti-affinity", "copy"));

@@ -177,7 +177,7 @@ static unsigned find_violation(bool remembers_targets)
 	return SEEDS;
 }
 
-static void hard_rules_always_hold(void **state KEDGE_UNUSED)
+static void hard_rules_always_hold(void **)
 {
 	assert_int_equal(find_violation(true), SEEDS);
 	assert_int_not_equal(find_violation(false), SEEDS); /* the positive control */
@@ -190,7 +190,7 @@ static void generate_settled(unsigned seed)
 	world_settle(&w);
 }
 
-static void only_hard_rules_keep_a_vm_waiting(void **state KEDGE_UNUSED)
+static void only_hard_rules_keep_a_vm_waiting(void **)
 {
 	for (unsigned seed = 0; seed < SEEDS; seed++) {
 		generate_settled(seed);
@@ -201,7 +201,7 @@ static void only_hard_rules_keep_a_vm_waiting(void **state KEDGE_UNUSED)
 	}
 }
 
-static void replicas_settle_and_are_never_reduced(void **state KEDGE_UNUSED)
+static void replicas_settle_and_are_never_reduced(void **)
 {
 	for (unsigned seed = 0; seed < SEEDS; seed++) {
 		generate_settled(seed);
@@ -212,7 +212,7 @@ static void replicas_settle_and_are_never_reduced(void **state KEDGE_UNUSED)
 }
 
 /* Every second disk is in a pool that only some nodes have. Its replicas must not follow the rules to the others. */
-static void replicas_stay_in_their_pools(void **state KEDGE_UNUSED)
+static void replicas_stay_in_their_pools(void **)
 {
 	const pool_id_t hdd = scheduler_pool_id("hdd");
 	size_t added = 0;
@@ -248,7 +248,7 @@ static void replicas_stay_in_their_pools(void **state KEDGE_UNUSED)
 	assert_true(added > 0);
 }
 
-static void first_starts_need_no_timeout(void **state KEDGE_UNUSED)
+static void first_starts_need_no_timeout(void **)
 {
 	struct scheduler_move move;
 
@@ -267,7 +267,7 @@ static void first_starts_need_no_timeout(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_forecast_matches_the_failure(void **state KEDGE_UNUSED)
+static void a_forecast_matches_the_failure(void **)
 {
 	static struct scheduler_forecast before, after;
 

@@ -24,7 +24,7 @@ static char effects[256];
 
 void __wrap_consensus_view(struct consensus *c, struct consensus_view *ret);
 
-void __wrap_consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_view *ret)
+void __wrap_consensus_view(struct consensus *, struct consensus_view *ret)
 {
 	*ret = (struct consensus_view){.term = 1, .applied = f.index};
 }
@@ -41,70 +41,70 @@ static void expect(const char *what)
 	effects[0] = '\0';
 }
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return now;
 }
 
-static void save_cb(void *ctx KEDGE_UNUSED, uint64_t seq KEDGE_UNUSED)
+static void save_cb(void *, uint64_t)
 {
 	note("save");
 }
 
-static void watch_cb(void *ctx KEDGE_UNUSED, size_t slot)
+static void watch_cb(void *, size_t slot)
 {
 	atomic_store(&guard_slot(&page, slot)->state, GUARD_HELD);
 }
 
-static void drop_cb(void *ctx KEDGE_UNUSED, size_t slot)
+static void drop_cb(void *, size_t slot)
 {
 	atomic_store(&guard_slot(&page, slot)->state, GUARD_FREE);
 }
 
-static void kick_cb(void *ctx KEDGE_UNUSED)
+static void kick_cb(void *)
 {
 	if (atomic_exchange(&guard_slot(&page, 0)->state, GUARD_RUNNING) == GUARD_HELD)
 		note("thaw");
 }
 
-static bool serve_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+static bool serve_cb(void *, const struct store_vm *)
 {
 	return is_served;
 }
 
-static bool describe_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED, struct buf *ret)
+static bool describe_cb(void *, const struct store_vm *, struct buf *ret)
 {
 	buf_printf(ret, "%s", definition ? definition : "uefi");
 	return definition != NULL;
 }
 
-static void start_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm)
+static void start_cb(void *, const struct store_vm *vm)
 {
 	note(vm->gen == GEN_PREPARED ? "prepare" : "start");
 }
 
-static int verify_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+static int verify_cb(void *, const struct store_vm *)
 {
 	assert_true(is_served);
 	return verdict;
 }
 
-static void promote_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
+static void promote_cb(void *, const struct store_vm *)
 {
 	note("promote");
 }
 
-static void resume_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void resume_cb(void *, const char *, uint64_t)
 {
 	note("resume");
 }
 
-static void kill_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void kill_cb(void *, const char *, uint64_t)
 {
 	note("kill");
 }
 
-static void forget_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void forget_cb(void *, const char *, uint64_t)
 {
 }
 
@@ -212,24 +212,24 @@ static int set_up_at(uint32_t level)
 	return 0;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	return set_up_at(CLUSTER_LEVEL);
 }
 
-static int set_up_mixed(void **state KEDGE_UNUSED)
+static int set_up_mixed(void **)
 {
 	return set_up_at(FEATURE_PREPARED_VMS - 1);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	n = node_free(n);
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void it_runs_only_when_a_start_could(void **state KEDGE_UNUSED)
+static void it_runs_only_when_a_start_could(void **)
 {
 	prepare();
 	assert_true(node_prepares(n, row()));
@@ -248,7 +248,7 @@ static void it_runs_only_when_a_start_could(void **state KEDGE_UNUSED)
 	assert_int_equal(node_instance(n, "a")->pid, PID);
 }
 
-static void a_takeover_waits_for_its_creation(void **state KEDGE_UNUSED)
+static void a_takeover_waits_for_its_creation(void **)
 {
 	request();
 	move_to(2);
@@ -258,7 +258,7 @@ static void a_takeover_waits_for_its_creation(void **state KEDGE_UNUSED)
 	expect("promote thaw resume");
 }
 
-static void a_failure_is_not_repeated_and_costs_no_generation(void **state KEDGE_UNUSED)
+static void a_failure_is_not_repeated_and_costs_no_generation(void **)
 {
 	request();
 	end_process();
@@ -267,7 +267,7 @@ static void a_failure_is_not_repeated_and_costs_no_generation(void **state KEDGE
 	expect("prepare save start");
 }
 
-static void a_changed_definition_discards_it(void **state KEDGE_UNUSED)
+static void a_changed_definition_discards_it(void **)
 {
 	prepare();
 	definition = "second";
@@ -275,7 +275,7 @@ static void a_changed_definition_discards_it(void **state KEDGE_UNUSED)
 	expect("kill");
 }
 
-static void a_change_at_the_takeover_replaces_it(void **state KEDGE_UNUSED)
+static void a_change_at_the_takeover_replaces_it(void **)
 {
 	prepare();
 	definition = "second";
@@ -285,7 +285,7 @@ static void a_change_at_the_takeover_replaces_it(void **state KEDGE_UNUSED)
 	expect("start");
 }
 
-static void stale_firmware_state_replaces_it(void **state KEDGE_UNUSED)
+static void stale_firmware_state_replaces_it(void **)
 {
 	prepare();
 	verdict = -EAGAIN;
@@ -329,21 +329,21 @@ static uint64_t take_over_two(bool is_created)
 	return node_find_vm(n, "b")->gen;
 }
 
-static void a_higher_priority_runs_first(void **state KEDGE_UNUSED)
+static void a_higher_priority_runs_first(void **)
 {
 	node_vm_resumed(n, "b", take_over_two(true));
 	after(1);
 	assert_int_equal(node_instance(n, "a")->state, INSTANCE_WATCHED);
 }
 
-static void a_hung_start_does_not_block_the_others(void **state KEDGE_UNUSED)
+static void a_hung_start_does_not_block_the_others(void **)
 {
 	(void)take_over_two(false);
 	after(USEC_PER_SEC);
 	assert_int_equal(node_instance(n, "a")->state, INSTANCE_WATCHED);
 }
 
-static void another_target_discards_it(void **state KEDGE_UNUSED)
+static void another_target_discards_it(void **)
 {
 	prepare();
 	move_to(3);
@@ -353,7 +353,7 @@ static void another_target_discards_it(void **state KEDGE_UNUSED)
 	prepare(); /* it was no false alarm */
 }
 
-static void a_new_agent_discards_it(void **state KEDGE_UNUSED)
+static void a_new_agent_discards_it(void **)
 {
 	prepare();
 	start_agent();
@@ -366,7 +366,7 @@ static void a_new_agent_discards_it(void **state KEDGE_UNUSED)
 }
 
 /* The node is suspect for a moment in every five seconds of an hour. */
-static void false_alarms_become_rare(void **state KEDGE_UNUSED)
+static void false_alarms_become_rare(void **)
 {
 	unsigned created = 0;
 
@@ -386,7 +386,7 @@ static void false_alarms_become_rare(void **state KEDGE_UNUSED)
 	assert_in_range(created, 2, 10);
 }
 
-static void it_is_not_created_after_the_requests_have_ended(void **state KEDGE_UNUSED)
+static void it_is_not_created_after_the_requests_have_ended(void **)
 {
 	is_served = false;
 	request();
@@ -395,7 +395,7 @@ static void it_is_not_created_after_the_requests_have_ended(void **state KEDGE_U
 	expect("");
 }
 
-static void other_vms_start_as_usual(void **state KEDGE_UNUSED)
+static void other_vms_start_as_usual(void **)
 {
 	definition = NULL;
 	request();
@@ -403,7 +403,7 @@ static void other_vms_start_as_usual(void **state KEDGE_UNUSED)
 	expect("save start");
 }
 
-static void nothing_is_prepared_while_a_rollback_is_possible(void **state KEDGE_UNUSED)
+static void nothing_is_prepared_while_a_rollback_is_possible(void **)
 {
 	request();
 	expect("");

@@ -11,7 +11,7 @@
 
 #define MINUTE (60 * USEC_PER_SEC)
 
-static void one_line_per_address_and_minute(void **state KEDGE_UNUSED)
+static void one_line_per_address_and_minute(void **)
 {
 	struct refusals r = {0};
 	char line[REFUSAL_LINE_MAX];
@@ -29,7 +29,7 @@ static void one_line_per_address_and_minute(void **state KEDGE_UNUSED)
 	assert_false(refusals_add(&r, "192.0.2.1", "again", MINUTE + 8, line));
 }
 
-static void many_addresses_share_a_line(void **state KEDGE_UNUSED)
+static void many_addresses_share_a_line(void **)
 {
 	struct refusals r = {0};
 	char line[REFUSAL_LINE_MAX], from[32];

@@ -54,7 +54,7 @@ static enum reserve_obstacle judge_last(struct world *w)
 	return reserve_judge(&before, &w->view, &scratch).obstacle;
 }
 
-static void table(void **state KEDGE_UNUSED)
+static void table(void **)
 {
 	struct world w;
 
@@ -65,7 +65,7 @@ static void table(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_resize_names_the_failure(void **state KEDGE_UNUSED)
+static void a_resize_names_the_failure(void **)
 {
 	struct reserve_verdict verdict;
 	struct world before, after;
@@ -80,7 +80,7 @@ static void a_resize_names_the_failure(void **state KEDGE_UNUSED)
 }
 
 /* Its replicas are outdated, or were never created. */
-static void the_survivor_is_not_filled_beyond_the_absent_node(void **state KEDGE_UNUSED)
+static void the_survivor_is_not_filled_beyond_the_absent_node(void **)
 {
 	struct world w;
 
@@ -93,7 +93,7 @@ static void the_survivor_is_not_filled_beyond_the_absent_node(void **state KEDGE
 	}
 }
 
-static void a_resync_or_an_unarmed_failover_frees_no_reserve(void **state KEDGE_UNUSED)
+static void a_resync_or_an_unarmed_failover_frees_no_reserve(void **)
 {
 	struct world w;
 
@@ -103,7 +103,7 @@ static void a_resync_or_an_unarmed_failover_frees_no_reserve(void **state KEDGE_
 	assert_int_equal(judge_last(&w), RESERVE_NEEDED);
 }
 
-static void a_sleeping_node_counts_without_a_report(void **state KEDGE_UNUSED)
+static void a_sleeping_node_counts_without_a_report(void **)
 {
 	struct world w;
 

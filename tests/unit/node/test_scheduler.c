@@ -38,7 +38,7 @@ static int set_up(void **state)
 	return 0;
 }
 
-static void a_vm_goes_where_most_is_free(void **state KEDGE_UNUSED)
+static void a_vm_goes_where_most_is_free(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -50,7 +50,7 @@ static void a_vm_goes_where_most_is_free(void **state KEDGE_UNUSED)
 	assert_int_equal(moves[0].to, 1);
 }
 
-static void only_a_drain_for_maintenance_yields(void **state KEDGE_UNUSED)
+static void only_a_drain_for_maintenance_yields(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -62,7 +62,7 @@ static void only_a_drain_for_maintenance_yields(void **state KEDGE_UNUSED)
 	assert_int_equal(moves[0].to, 3);
 }
 
-static void emulation_is_the_last_choice(void **state KEDGE_UNUSED)
+static void emulation_is_the_last_choice(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -75,7 +75,7 @@ static void emulation_is_the_last_choice(void **state KEDGE_UNUSED)
 	assert_int_equal(moves[0].to, 1);
 }
 
-static void overhead_limits_new_vms_and_strands_no_others(void **state KEDGE_UNUSED)
+static void overhead_limits_new_vms_and_strands_no_others(void **)
 {
 	struct scheduler_view v = view_of(2);
 
@@ -90,7 +90,7 @@ static void overhead_limits_new_vms_and_strands_no_others(void **state KEDGE_UNU
 	assert_int_equal(scheduler_plan(&v, moves, 4), 1);
 }
 
-static void a_replica_goes_where_guests_run_best(void **state KEDGE_UNUSED)
+static void a_replica_goes_where_guests_run_best(void **)
 {
 	const struct scheduler_disk disk = {
 		.primary = 1, .n_replicas = 1, .replicas = {{.node = 1, .good = true, .in_sync = true}}, .wanted = 2};
@@ -104,7 +104,7 @@ static void a_replica_goes_where_guests_run_best(void **state KEDGE_UNUSED)
 	assert_int_equal(to, 3);
 }
 
-static void two_are_spread(void **state KEDGE_UNUSED)
+static void two_are_spread(void **)
 {
 	struct scheduler_view v = view_of(2);
 
@@ -112,7 +112,7 @@ static void two_are_spread(void **state KEDGE_UNUSED)
 	assert_int_not_equal(moves[0].to, moves[1].to);
 }
 
-static void important_ones_first(void **state KEDGE_UNUSED)
+static void important_ones_first(void **)
 {
 	struct scheduler_view v = view_of(2);
 
@@ -123,7 +123,7 @@ static void important_ones_first(void **state KEDGE_UNUSED)
 	assert_int_equal(moves[0].vm, 1);
 }
 
-static void a_card_needs_a_network(void **state KEDGE_UNUSED)
+static void a_card_needs_a_network(void **)
 {
 	struct scheduler_view v = view_of(1);
 	char why[REASON_BYTES_MAX];
@@ -145,7 +145,7 @@ static void a_card_needs_a_network(void **state KEDGE_UNUSED)
 }
 
 /* Better a guest that nobody hears than none (P6). */
-static void a_card_that_is_not_heard(void **state KEDGE_UNUSED)
+static void a_card_that_is_not_heard(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -164,7 +164,7 @@ static void a_card_that_is_not_heard(void **state KEDGE_UNUSED)
 }
 
 /* P2: without proof that the owner is out, nothing moves, however long it is silent. */
-static void nothing_moves_without_proof(void **state KEDGE_UNUSED)
+static void nothing_moves_without_proof(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -179,7 +179,7 @@ static void nothing_moves_without_proof(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_plan(&v, moves, 4), 0);
 }
 
-static void what_ended_by_itself_waits(void **state KEDGE_UNUSED)
+static void what_ended_by_itself_waits(void **)
 {
 	struct scheduler_view v = view_of(1);
 	char why[REASON_BYTES_MAX];
@@ -199,7 +199,7 @@ static void what_ended_by_itself_waits(void **state KEDGE_UNUSED)
 	assert_true(scheduler_backoff(1) == 0 && scheduler_backoff(100) == 60 * USEC_PER_SEC);
 }
 
-static void no_room_is_said(void **state KEDGE_UNUSED)
+static void no_room_is_said(void **)
 {
 	struct scheduler_view v = view_of(1);
 	char why[REASON_BYTES_MAX];
@@ -213,7 +213,7 @@ static void no_room_is_said(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_plan(&v, moves, 4), 0);
 }
 
-static void who_shall_not_run_goes_to_nobody(void **state KEDGE_UNUSED)
+static void who_shall_not_run_goes_to_nobody(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -225,7 +225,7 @@ static void who_shall_not_run_goes_to_nobody(void **state KEDGE_UNUSED)
 }
 
 /* It could not watch more, and would end them again. */
-static void a_node_gets_no_more_than_it_can_watch(void **state KEDGE_UNUSED)
+static void a_node_gets_no_more_than_it_can_watch(void **)
 {
 	static struct scheduler_vm many[SLOTS_MAX + 2];
 	struct scheduler_view v = view_of(0);
@@ -263,7 +263,7 @@ static struct scheduler_loss loss_of(const struct scheduler_view *view, node_id_
 }
 
 /* "Any one node may fail" counts only nodes where the VM can have its cards. */
-static void what_a_death_would_stop(void **state KEDGE_UNUSED)
+static void what_a_death_would_stop(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -278,7 +278,7 @@ static void what_a_death_would_stop(void **state KEDGE_UNUSED)
 	assert_int_equal(loss_of(&v, 2).fate, SCHEDULER_ALL_GO_ON);
 }
 
-static void a_failover_beyond_the_budget_is_not_tolerated(void **state KEDGE_UNUSED)
+static void a_failover_beyond_the_budget_is_not_tolerated(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -293,7 +293,7 @@ static void a_failover_beyond_the_budget_is_not_tolerated(void **state KEDGE_UNU
 	assert_int_equal(loss_of(&v, 1).vms, 1);
 }
 
-static void other_programs_count_in_predictions_but_prevent_no_start(void **state KEDGE_UNUSED)
+static void other_programs_count_in_predictions_but_prevent_no_start(void **)
 {
 	struct scheduler_view v = view_of(1);
 	uint64_t idle = scheduler_memory_free(&v, 1);
@@ -318,7 +318,7 @@ static void other_programs_count_in_predictions_but_prevent_no_start(void **stat
 	assert_int_equal(moves[0].to, 2);
 }
 
-static void a_vm_that_fails_everywhere_visits_every_node(void **state KEDGE_UNUSED)
+static void a_vm_that_fails_everywhere_visits_every_node(void **)
 {
 	struct scheduler_view v = view_of(1);
 
@@ -331,7 +331,7 @@ static void a_vm_that_fails_everywhere_visits_every_node(void **state KEDGE_UNUS
 	}
 }
 
-static void a_shrunk_vm_keeps_its_space_while_it_runs(void **state KEDGE_UNUSED)
+static void a_shrunk_vm_keeps_its_space_while_it_runs(void **)
 {
 	struct scheduler_view v = view_of(2);
 
@@ -357,7 +357,7 @@ static void a_shrunk_vm_keeps_its_space_while_it_runs(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_plan(&v, moves, 4), 0);
 }
 
-static void a_vm_moves_only_to_regain_a_carrier(void **state KEDGE_UNUSED)
+static void a_vm_moves_only_to_regain_a_carrier(void **)
 {
 	struct scheduler_view v = view_of(2);
 
@@ -382,7 +382,7 @@ static void a_vm_moves_only_to_regain_a_carrier(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_carrier(&v, moves), SCHEDULER_CARRIER_NONE);
 }
 
-static void a_vm_that_is_leaving_keeps_its_place(void **state KEDGE_UNUSED)
+static void a_vm_that_is_leaving_keeps_its_place(void **)
 {
 	struct scheduler_view v = view_of(2);
 
@@ -396,7 +396,7 @@ static void a_vm_that_is_leaving_keeps_its_place(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_carrier(&v, moves), SCHEDULER_CARRIER_NONE);
 }
 
-static void replicas_leave_a_failing_disk_only_for_two_healthy_ones(void **state KEDGE_UNUSED)
+static void replicas_leave_a_failing_disk_only_for_two_healthy_ones(void **)
 {
 	struct scheduler_node three[3];
 
@@ -428,7 +428,7 @@ static enum scheduler_replicas fate_of_first(pool_id_t first, pool_id_t second)
 	return scheduler_replicas(&v, disks, &node);
 }
 
-static void a_failing_or_dead_default_pool_concerns_only_its_own_vms(void **state KEDGE_UNUSED)
+static void a_failing_or_dead_default_pool_concerns_only_its_own_vms(void **)
 {
 	const pool_id_t hdd = scheduler_pool_id("hdd");
 

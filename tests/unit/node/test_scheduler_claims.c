@@ -21,7 +21,7 @@ static void add_replica(struct scheduler_disk *d, node_id_t node)
 }
 
 /* A VM on node 1, with its own disk on all nodes, and a claim only there. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	disks[0] = (struct scheduler_disk){.name = "root", .primary = 1};
 	disks[1] = (struct scheduler_disk){.name = "claim", .primary = 1, .is_claim = true};
@@ -50,7 +50,7 @@ static void fail_owner(void)
 	vm.out = SCHEDULER_LAPSED;
 }
 
-static void it_fails_over_with_as_many_claims_as_possible(void **state KEDGE_UNUSED)
+static void it_fails_over_with_as_many_claims_as_possible(void **)
 {
 	assert_true(scheduler_other_could_run(&view, &vm));
 	fail_owner();
@@ -59,7 +59,7 @@ static void it_fails_over_with_as_many_claims_as_possible(void **state KEDGE_UNU
 	assert_int_equal(planned(), 3);
 }
 
-static void another_attachment_is_needed(void **state KEDGE_UNUSED)
+static void another_attachment_is_needed(void **)
 {
 	disks[1].is_claim = false;
 	assert_false(scheduler_other_could_run(&view, &vm));
@@ -67,7 +67,7 @@ static void another_attachment_is_needed(void **state KEDGE_UNUSED)
 	assert_int_equal(planned(), -1);
 }
 
-static void it_avoids_the_primary_of_an_unusable_claim(void **state KEDGE_UNUSED)
+static void it_avoids_the_primary_of_an_unusable_claim(void **)
 {
 	vm.out = SCHEDULER_STOPPED;
 	assert_int_equal(planned(), 1);
@@ -75,7 +75,7 @@ static void it_avoids_the_primary_of_an_unusable_claim(void **state KEDGE_UNUSED
 	assert_int_equal(planned(), 2);
 }
 
-static void it_is_released_only_without_a_place(void **state KEDGE_UNUSED)
+static void it_is_released_only_without_a_place(void **)
 {
 	fail_owner();
 	vm.may_release = true;
@@ -90,7 +90,7 @@ static void it_is_released_only_without_a_place(void **state KEDGE_UNUSED)
 	assert_false(scheduler_is_stranded(&view, &vm));
 }
 
-static void only_a_drain_copies_claims_unasked(void **state KEDGE_UNUSED)
+static void only_a_drain_copies_claims_unasked(void **)
 {
 	struct scheduler_migration m = {.needs_replicas = true};
 

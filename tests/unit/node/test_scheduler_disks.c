@@ -66,7 +66,7 @@ static node_id_t placed(void)
 	return scheduler_plan(&view, moves, 4) == 1 ? moves[0].to : 0;
 }
 
-static void a_vm_waits_until_its_disk_is_filled(void **state KEDGE_UNUSED)
+static void a_vm_waits_until_its_disk_is_filled(void **)
 {
 	char why[REASON_BYTES_MAX];
 
@@ -78,7 +78,7 @@ static void a_vm_waits_until_its_disk_is_filled(void **state KEDGE_UNUSED)
 	assert_in_range(placed(), 1, 2);
 }
 
-static void a_vm_goes_where_its_disk_is_in_sync(void **state KEDGE_UNUSED)
+static void a_vm_goes_where_its_disk_is_in_sync(void **)
 {
 	nodes[2].memory_bytes = 64 * GIB;
 	assert_in_range(placed(), 1, 2);
@@ -89,7 +89,7 @@ static void a_vm_goes_where_its_disk_is_in_sync(void **state KEDGE_UNUSED)
 }
 
 /* As when they are drained. The others could run it, but have nothing of it. */
-static void it_waits_for_a_node_with_its_disk_that_takes_vms(void **state KEDGE_UNUSED)
+static void it_waits_for_a_node_with_its_disk_that_takes_vms(void **)
 {
 	char why[REASON_BYTES_MAX];
 
@@ -100,7 +100,7 @@ static void it_waits_for_a_node_with_its_disk_that_takes_vms(void **state KEDGE_
 			    "no available node has all of its disks (replica nodes are down, drained or out of sync)");
 }
 
-static void it_waits_for_the_node_that_has_it(void **state KEDGE_UNUSED)
+static void it_waits_for_the_node_that_has_it(void **)
 {
 	char why[REASON_BYTES_MAX];
 
@@ -111,7 +111,7 @@ static void it_waits_for_the_node_that_has_it(void **state KEDGE_UNUSED)
 	assert_non_null(strstr(why, "'a.root' is in sync only on unreachable nodes"));
 }
 
-static void stopped_without_a_place_it_lets_go_of_its_disks(void **state KEDGE_UNUSED)
+static void stopped_without_a_place_it_lets_go_of_its_disks(void **)
 {
 	vm.owner = 1;
 	lose(0);
@@ -123,7 +123,7 @@ static void stopped_without_a_place_it_lets_go_of_its_disks(void **state KEDGE_U
 	assert_int_equal(moves[0].to, 0);
 }
 
-static void cold_when_all_have_reported(void **state KEDGE_UNUSED)
+static void cold_when_all_have_reported(void **)
 {
 	lose(0);
 	assert_int_equal(placed(), 2); /* one lost nothing */
@@ -133,7 +133,7 @@ static void cold_when_all_have_reported(void **state KEDGE_UNUSED)
 	assert_in_range(placed(), 1, 2);
 }
 
-static void cold_without_the_silent_only_after_the_wait(void **state KEDGE_UNUSED)
+static void cold_without_the_silent_only_after_the_wait(void **)
 {
 	char why[REASON_BYTES_MAX];
 
@@ -150,7 +150,7 @@ static void cold_without_the_silent_only_after_the_wait(void **state KEDGE_UNUSE
 	assert_false(scheduler_waits_for_silent(&view, &disk));
 }
 
-static void what_is_out_of_sync_never_leads(void **state KEDGE_UNUSED)
+static void what_is_out_of_sync_never_leads(void **)
 {
 	leave(1);
 	disk.waited = true;
@@ -158,7 +158,7 @@ static void what_is_out_of_sync_never_leads(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_lead(&disk, 3), MEMBER_NEVER);
 }
 
-static void a_volume_that_nobody_uses(void **state KEDGE_UNUSED)
+static void a_volume_that_nobody_uses(void **)
 {
 	assert_int_equal(scheduler_volume(&view, &disk, false), 0);
 	assert_int_equal(scheduler_volume(&view, &disk, true), 2);
@@ -169,7 +169,7 @@ static void a_volume_that_nobody_uses(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_volume(&view, &disk, true), 1); /* COLD, where it was led */
 }
 
-static void an_export_is_for_one_node(void **state KEDGE_UNUSED)
+static void an_export_is_for_one_node(void **)
 {
 	vm.is_export = true;
 	vm.memory_bytes = 0;
@@ -181,7 +181,7 @@ static void an_export_is_for_one_node(void **state KEDGE_UNUSED)
 	assert_int_equal(placed(), 0);
 }
 
-static void only_its_owner_can_run_it(void **state KEDGE_UNUSED)
+static void only_its_owner_can_run_it(void **)
 {
 	vm.owner = 1;
 	assert_true(scheduler_other_could_run(&view, &vm));
@@ -195,7 +195,7 @@ static void only_its_owner_can_run_it(void **state KEDGE_UNUSED)
 	assert_true(scheduler_other_could_run(&view, &vm));
 }
 
-static void a_replica_is_placed_anew(void **state KEDGE_UNUSED)
+static void a_replica_is_placed_anew(void **)
 {
 	node_id_t node;
 
@@ -215,7 +215,7 @@ static void a_replica_is_placed_anew(void **state KEDGE_UNUSED)
 	assert_int_equal(node, 2);
 }
 
-static void fewer_are_wanted(void **state KEDGE_UNUSED)
+static void fewer_are_wanted(void **)
 {
 	node_id_t node;
 
@@ -234,7 +234,7 @@ static void fewer_are_wanted(void **state KEDGE_UNUSED)
 }
 
 /* Somebody asks for fewer because a node is down, or just then: what is left is the last copy (P3). */
-static void the_last_copy_that_is_up_stays(void **state KEDGE_UNUSED)
+static void the_last_copy_that_is_up_stays(void **)
 {
 	node_id_t node;
 
@@ -256,7 +256,7 @@ static void the_last_copy_that_is_up_stays(void **state KEDGE_UNUSED)
 }
 
 /* What FORCE gave up is no replica, and nobody's to erase. */
-static void what_is_kept_stays_beside_the_others(void **state KEDGE_UNUSED)
+static void what_is_kept_stays_beside_the_others(void **)
 {
 	node_id_t node;
 
@@ -274,7 +274,7 @@ static void what_is_kept_stays_beside_the_others(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_replicas(&view, &disk, &node), SCHEDULER_DROP); /* the control */
 }
 
-static void no_room_is_no_place(void **state KEDGE_UNUSED)
+static void no_room_is_no_place(void **)
 {
 	node_id_t node;
 
@@ -297,7 +297,7 @@ static void on_unsound_node(void)
 	nodes[0].unsound = true;
 }
 
-static void a_vm_leaves_an_unsound_engine(void **state KEDGE_UNUSED)
+static void a_vm_leaves_an_unsound_engine(void **)
 {
 	on_unsound_node();
 	assert_true(scheduler_leave(&view, moves));
@@ -312,7 +312,7 @@ static void a_vm_leaves_an_unsound_engine(void **state KEDGE_UNUSED)
 }
 
 /* It is not ended for nothing: no other node has its disk in sync, or room, or a sound engine. */
-static void a_vm_that_nobody_can_take_stays(void **state KEDGE_UNUSED)
+static void a_vm_that_nobody_can_take_stays(void **)
 {
 	on_unsound_node();
 	leave(1);
@@ -336,7 +336,7 @@ static void a_vm_that_nobody_can_take_stays(void **state KEDGE_UNUSED)
 }
 
 /* Where it stopped meanwhile and the others went away, it runs where it was: better than not at all (P6). */
-static void an_unsound_engine_is_better_than_none(void **state KEDGE_UNUSED)
+static void an_unsound_engine_is_better_than_none(void **)
 {
 	node_id_t node;
 
@@ -353,7 +353,7 @@ static void an_unsound_engine_is_better_than_none(void **state KEDGE_UNUSED)
 	assert_int_equal(node, 3);
 }
 
-static void who_need_not_leave(void **state KEDGE_UNUSED)
+static void who_need_not_leave(void **)
 {
 	on_unsound_node();
 	vm.ending = true;
@@ -376,7 +376,7 @@ static void who_need_not_leave(void **state KEDGE_UNUSED)
 
 /* ---- a replica that its engine cannot use ---- */
 
-static void a_vm_goes_where_its_disk_is_whole(void **state KEDGE_UNUSED)
+static void a_vm_goes_where_its_disk_is_whole(void **)
 {
 	char why[REASON_BYTES_MAX];
 
@@ -396,7 +396,7 @@ static void a_vm_goes_where_its_disk_is_whole(void **state KEDGE_UNUSED)
 }
 
 /* It may have lost nothing: a cold start without it is one without a silent one (V27). */
-static void what_cannot_be_used_is_silent(void **state KEDGE_UNUSED)
+static void what_cannot_be_used_is_silent(void **)
 {
 	disk.replicas[0].broken = true;
 	lose(1);
@@ -409,7 +409,7 @@ static void what_cannot_be_used_is_silent(void **state KEDGE_UNUSED)
 }
 
 /* It is served nowhere else; its volume is led, and gets its replicas, once the node is away for long. */
-static void an_export_is_given_up_with_its_node(void **state KEDGE_UNUSED)
+static void an_export_is_given_up_with_its_node(void **)
 {
 	vm.is_export = true;
 	vm.owner = vm.node = 1;
@@ -423,7 +423,7 @@ static void an_export_is_given_up_with_its_node(void **state KEDGE_UNUSED)
 
 /* ---- the disks of one VM ---- */
 
-static void a_new_replica_goes_beside_the_other_disks(void **state KEDGE_UNUSED)
+static void a_new_replica_goes_beside_the_other_disks(void **)
 {
 	struct scheduler_disk disks[2] = {disk, disk};
 	node_id_t node;
@@ -449,7 +449,7 @@ static void a_new_replica_goes_beside_the_other_disks(void **state KEDGE_UNUSED)
 }
 
 /* A kernel that cannot be had on its node: rather another one, and the same again if there is none. */
-static void rather_elsewhere(void **state KEDGE_UNUSED)
+static void rather_elsewhere(void **)
 {
 	vm.owner = 1;
 	vm.out = SCHEDULER_STOPPED;
@@ -468,7 +468,7 @@ static void rather_elsewhere(void **state KEDGE_UNUSED)
 /* ---- where an administrator wants them ---- */
 
 /* On 2 and 3, and it is on 1 (primary) and 2. */
-static void replicas_go_where_they_were_named(void **state KEDGE_UNUSED)
+static void replicas_go_where_they_were_named(void **)
 {
 	node_id_t node;
 
@@ -490,7 +490,7 @@ static void replicas_go_where_they_were_named(void **state KEDGE_UNUSED)
 	assert_int_equal(node, 1);
 }
 
-static void a_vm_is_placed_where_its_disk_was_named(void **state KEDGE_UNUSED)
+static void a_vm_is_placed_where_its_disk_was_named(void **)
 {
 	assert_int_equal(placed(), 1); /* where it is led */
 	disk.nodes[0] = 2;
@@ -500,7 +500,7 @@ static void a_vm_is_placed_where_its_disk_was_named(void **state KEDGE_UNUSED)
 }
 
 /* Two that could go, and room for one: the second waits until the first is there, and then stays. */
-static void they_leave_one_by_one(void **state KEDGE_UNUSED)
+static void they_leave_one_by_one(void **)
 {
 	struct scheduler_vm two[2];
 
@@ -524,7 +524,7 @@ static void they_leave_one_by_one(void **state KEDGE_UNUSED)
 }
 
 /* One that was named is up and full: another node stands in, and gives way once it can. */
-static void who_was_named_and_cannot_is_stood_in_for(void **state KEDGE_UNUSED)
+static void who_was_named_and_cannot_is_stood_in_for(void **)
 {
 	node_id_t node;
 
@@ -544,7 +544,7 @@ static void who_was_named_and_cannot_is_stood_in_for(void **state KEDGE_UNUSED)
 }
 
 /* Rather there, but rather anywhere than nowhere: the disk exists. */
-static void a_new_replica_takes_room_that_nobody_was_promised(void **state KEDGE_UNUSED)
+static void a_new_replica_takes_room_that_nobody_was_promised(void **)
 {
 	node_id_t node;
 

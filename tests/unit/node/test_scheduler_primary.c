@@ -12,7 +12,7 @@ static struct scheduler_disk disks[2];
 static const struct scheduler_view view = {.n_nodes = ARRAY_LEN(nodes), .nodes = nodes};
 
 /* Both disks are in sync everywhere. Their primaries are 2 and 3. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	for (node_id_t node = 1; node <= ARRAY_LEN(nodes); node++)
 		nodes[node - 1] = (struct scheduler_node){.node = node, .is_up = true, .has_engine = true};
@@ -30,7 +30,7 @@ static node_id_t common(void)
 	return scheduler_common_primary(&view, disks, ARRAY_LEN(disks));
 }
 
-static void a_current_primary_is_preferred(void **state KEDGE_UNUSED)
+static void a_current_primary_is_preferred(void **)
 {
 	assert_int_equal(common(), 2);
 	disks[1].replicas[1].good = false;
@@ -43,7 +43,7 @@ static void a_current_primary_is_preferred(void **state KEDGE_UNUSED)
 	assert_int_equal(common(), 0);
 }
 
-static void an_unavailable_primary_is_awaited(void **state KEDGE_UNUSED)
+static void an_unavailable_primary_is_awaited(void **)
 {
 	nodes[2].is_up = false;
 	assert_int_equal(common(), 0);

@@ -270,7 +270,7 @@ static bool run_it(struct small *s)
 }
 
 /* The VM has lost node 2. Only one of the others has the pool of its last disk, and it is the busiest. */
-static void disks_follow_the_pool_of_one(void **state KEDGE_UNUSED)
+static void disks_follow_the_pool_of_one(void **)
 {
 	static struct small s;
 
@@ -299,7 +299,7 @@ static void disks_follow_the_pool_of_one(void **state KEDGE_UNUSED)
 	}
 }
 
-static void disks_of_one_vm_get_together(void **state KEDGE_UNUSED)
+static void disks_of_one_vm_get_together(void **)
 {
 	static struct small s;
 
@@ -324,7 +324,7 @@ static void disks_of_one_vm_get_together(void **state KEDGE_UNUSED)
 	}
 }
 
-static void it_settles(void **state KEDGE_UNUSED)
+static void it_settles(void **)
 {
 	static struct small s;
 	unsigned longest = 0;

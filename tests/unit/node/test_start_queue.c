@@ -19,29 +19,29 @@ static usec_t now;
 static char created[VMS + 1];
 static const char *unserved;
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return now;
 }
 
-static void save_cb(void *ctx KEDGE_UNUSED, uint64_t seq KEDGE_UNUSED)
+static void save_cb(void *, uint64_t)
 {
 }
 
-static void forget_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
+static void forget_cb(void *, const char *, uint64_t)
 {
 }
 
-static void slot_cb(void *ctx KEDGE_UNUSED, size_t slot KEDGE_UNUSED)
+static void slot_cb(void *, size_t)
 {
 }
 
-static bool serve_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm)
+static bool serve_cb(void *, const struct store_vm *vm)
 {
 	return !strstr(unserved, vm->spec.name);
 }
 
-static void start_cb(void *ctx KEDGE_UNUSED, const struct store_vm *vm)
+static void start_cb(void *, const struct store_vm *vm)
 {
 	created[strlen(created)] = vm->spec.name[0];
 }
@@ -77,7 +77,7 @@ static void place(unsigned i)
 	assert_int_equal(apply(&f, &command_move_type, &move), 0);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	const struct command_genesis genesis = {.cluster = "c1", .name = "kedge"};
 	const struct command_node_add add = {.node = 1, .name = "n1", .address = "127.0.0.1:7443", .role = "node"};
@@ -107,7 +107,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	n = node_free(n);
 	f.s = store_close(f.s);
@@ -119,7 +119,7 @@ static void fail_start(const char *vm)
 	node_vm_ended(n, vm, node_find_vm(n, vm)->gen, "no memory");
 }
 
-static void one_for_each_cpu_by_priority(void **state KEDGE_UNUSED)
+static void one_for_each_cpu_by_priority(void **)
 {
 	after(0);
 	after(USEC_PER_SEC);
@@ -132,7 +132,7 @@ static void one_for_each_cpu_by_priority(void **state KEDGE_UNUSED)
 	assert_string_equal(created, "yzxw");
 }
 
-static void two_for_each_cpu_among_equals_after_the_first(void **state KEDGE_UNUSED)
+static void two_for_each_cpu_among_equals_after_the_first(void **)
 {
 	unserved = "wxyz";
 	after(0);
@@ -144,7 +144,7 @@ static void two_for_each_cpu_among_equals_after_the_first(void **state KEDGE_UNU
 	assert_string_equal(created, "abcde");
 }
 
-static void a_late_disk_keeps_its_place_for_a_moment(void **state KEDGE_UNUSED)
+static void a_late_disk_keeps_its_place_for_a_moment(void **)
 {
 	unserved = "yz";
 	after(0);
@@ -158,14 +158,14 @@ static void a_late_disk_keeps_its_place_for_a_moment(void **state KEDGE_UNUSED)
 	assert_string_equal(created, "zx");
 }
 
-static void hung_starts_do_not_block_the_others(void **state KEDGE_UNUSED)
+static void hung_starts_do_not_block_the_others(void **)
 {
 	for (int i = 0; i < 130; i++)
 		after(100 * USEC_PER_MS);
 	assert_int_equal(strlen(created), VMS);
 }
 
-static void a_vm_that_is_stopped_while_it_waits_is_not_created(void **state KEDGE_UNUSED)
+static void a_vm_that_is_stopped_while_it_waits_is_not_created(void **)
 {
 	const struct command_vm_want stop = {.name = "x"};
 
@@ -176,7 +176,7 @@ static void a_vm_that_is_stopped_while_it_waits_is_not_created(void **state KEDG
 	assert_string_equal(created, "yzw");
 }
 
-static void it_offers_to_run_vms_as_soon_as_a_drain_ends(void **state KEDGE_UNUSED)
+static void it_offers_to_run_vms_as_soon_as_a_drain_ends(void **)
 {
 	node_set_info(n, &(struct peer_node_info){.cpus = 2, .runs_vms = true});
 	node_drain(n, true);

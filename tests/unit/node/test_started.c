@@ -15,17 +15,17 @@ static struct guard_page page;
 static struct node *n;
 static unsigned saves;
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return 1000;
 }
 
-static void save_cb(void *ctx KEDGE_UNUSED, uint64_t seq KEDGE_UNUSED)
+static void save_cb(void *, uint64_t)
 {
 	saves++;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	const struct node_env env = {.now = now_cb, .page_now = now_cb, .started_save = save_cb};
 	struct node_config config = {.self = 1, .timing = &timing_lan, .page = &page, .session = 1};
@@ -38,7 +38,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	n = node_free(n);
 	f.s = store_close(f.s);
@@ -79,7 +79,7 @@ static void save(void)
 	node_started_saved(n, n->saving_seq);
 }
 
-static void the_entry_of_a_deleted_vm_goes(void **state KEDGE_UNUSED)
+static void the_entry_of_a_deleted_vm_goes(void **)
 {
 	define("stays");
 	define("goes");
@@ -97,7 +97,7 @@ static void the_entry_of_a_deleted_vm_goes(void **state KEDGE_UNUSED)
 }
 
 /* After a power cut the state is older than the file: the row is not there yet, and comes back with this generation. */
-static void the_entry_of_a_vm_to_come_stays(void **state KEDGE_UNUSED)
+static void the_entry_of_a_vm_to_come_stays(void **)
 {
 	define("early");
 	node_started_load(n, "late", drawn() + 1);
@@ -105,7 +105,7 @@ static void the_entry_of_a_vm_to_come_stays(void **state KEDGE_UNUSED)
 	assert_int_equal(node_started_gen(n, "late"), drawn() + 1);
 }
 
-static void the_entry_of_an_instance_stays(void **state KEDGE_UNUSED)
+static void the_entry_of_an_instance_stays(void **)
 {
 	struct instance i = {.vm = "old", .gen = 1, .state = INSTANCE_ENDED};
 
@@ -123,7 +123,7 @@ static void the_entry_of_an_instance_stays(void **state KEDGE_UNUSED)
 }
 
 /* As many VMs as live at a time, however many there ever were. */
-static void it_does_not_grow(void **state KEDGE_UNUSED)
+static void it_does_not_grow(void **)
 {
 	for (unsigned i = 0; i < 200; i++) {
 		char name[32];

@@ -18,12 +18,12 @@
 static char path[] = "/tmp/kt-convert-XXXXXX";
 static int file;
 
-static int never_cancel(unsigned percent KEDGE_UNUSED, struct err *e KEDGE_UNUSED)
+static int never_cancel(unsigned, struct err *)
 {
 	return 0;
 }
 
-static int cancel(unsigned percent KEDGE_UNUSED, struct err *e)
+static int cancel(unsigned, struct err *e)
 {
 	return err_set(e, PROTO_E_TIMED_OUT, "cancelled");
 }
@@ -42,7 +42,7 @@ static int confined(const char *const *argv, int input, int output, struct err *
 	return tool_run(&(struct tool){argv, &input, 1, output, never_cancel, 0}, NULL, e);
 }
 
-static void reads_only_its_inputs(void **state KEDGE_UNUSED)
+static void reads_only_its_inputs(void **)
 {
 	char name[TOOL_NAME_BYTES];
 	const char *const by_path[] = {"qemu-img", "info", path, NULL}, *const by_fd[] = {"qemu-img", "info", name,
@@ -57,7 +57,7 @@ static void reads_only_its_inputs(void **state KEDGE_UNUSED)
 	assert_int_equal(confined(by_fd, file, -1, &e), 0);
 }
 
-static void writes_only_its_output(void **state KEDGE_UNUSED)
+static void writes_only_its_output(void **)
 {
 	const char *const resize[] = {"qemu-img", "resize", "-f", "raw", path, "+1M", NULL};
 	const char *const change_mode[] = {"chmod", "600", path, NULL};
@@ -70,7 +70,7 @@ static void writes_only_its_output(void **state KEDGE_UNUSED)
 	assert_int_equal(confined(change_mode, -1, file, &e), PROTO_E_INVALID);
 }
 
-static void opens_no_socket(void **state KEDGE_UNUSED)
+static void opens_no_socket(void **)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	struct pollfd listener = {.fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), .events = POLLIN};
@@ -89,7 +89,7 @@ static void opens_no_socket(void **state KEDGE_UNUSED)
 	(void)close(listener.fd);
 }
 
-static void can_be_cancelled_or_missing(void **state KEDGE_UNUSED)
+static void can_be_cancelled_or_missing(void **)
 {
 	const char *const sleeper[] = {"sleep", "3600", NULL}, *const missing[] = {"kedge-no-such-program", NULL};
 	struct err e = {0};

@@ -13,7 +13,7 @@ static struct fixture f;
 static const struct principal caller = {.role = NET_ROLE_OPERATOR};
 static struct api api = {.caller = &caller};
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	const struct command_genesis genesis = {.cluster = "c", .name = "test"};
 	const struct command_vm_put vm = {.name = "till",
@@ -30,7 +30,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
@@ -63,7 +63,7 @@ static int ask(const char *vm, const char *kernel, const char *initrd, const cha
 	return rc;
 }
 
-static void a_file_of_the_nodes_is_for_administrators(void **state KEDGE_UNUSED)
+static void a_file_of_the_nodes_is_for_administrators(void **)
 {
 	struct err e = {0};
 
@@ -74,7 +74,7 @@ static void a_file_of_the_nodes_is_for_administrators(void **state KEDGE_UNUSED)
 	assert_int_equal(ask("till", "/boot/other", "", NULL, &e), PROTO_E_DENIED);
 }
 
-static void what_was_sent_or_named_before_is_free(void **state KEDGE_UNUSED)
+static void what_was_sent_or_named_before_is_free(void **)
 {
 	struct err e = {0};
 

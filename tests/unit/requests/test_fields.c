@@ -34,17 +34,17 @@ static struct mistake mistake;
 static struct change change;
 static struct fixture f;
 
-static int read_probe(void *arg KEDGE_UNUSED, const struct yaml_value *v)
+static int read_probe(void *, const struct yaml_value *v)
 {
 	return kind_read(&probe_kind, v->root, "/", &probe, &mistake);
 }
 
-static usec_t never(void *ctx KEDGE_UNUSED)
+static usec_t never(void *)
 {
 	return 0;
 }
 
-static int apply_probe(void *arg KEDGE_UNUSED, const struct yaml_value *v)
+static int apply_probe(void *, const struct yaml_value *v)
 {
 	struct api api = {.store = f.s, .level_rises_at = never};
 	bool changed;
@@ -65,7 +65,7 @@ static int with_yaml(const char *yaml, int (*take)(void *, const struct yaml_val
 	return rc;
 }
 
-static void values_survive_writing_and_reading(void **state KEDGE_UNUSED)
+static void values_survive_writing_and_reading(void **)
 {
 	struct buf text = {0};
 
@@ -84,7 +84,7 @@ static void values_survive_writing_and_reading(void **state KEDGE_UNUSED)
 	buf_free(&text);
 }
 
-static void invalid_values_are_rejected(void **state KEDGE_UNUSED)
+static void invalid_values_are_rejected(void **)
 {
 	static const char *const invalid[] = {"every: 5",
 					      "every: 0s",
@@ -111,7 +111,7 @@ static void invalid_values_are_rejected(void **state KEDGE_UNUSED)
 	assert_string_equal(mistake.text, "mode must be off, tcp or http");
 }
 
-static void long_text_is_never_truncated(void **state KEDGE_UNUSED)
+static void long_text_is_never_truncated(void **)
 {
 	for (unsigned extra = 0; extra < 3; extra++) {
 		struct buf text = {0};
@@ -123,7 +123,7 @@ static void long_text_is_never_truncated(void **state KEDGE_UNUSED)
 	}
 }
 
-static void the_level_of_an_entry_only_rises(void **state KEDGE_UNUSED)
+static void the_level_of_an_entry_only_rises(void **)
 {
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
 	for (struct command_level c = {2}; c.level <= 5; c.level++)

@@ -14,7 +14,7 @@
 
 static struct fixture f;
 
-static int open_store(void **state KEDGE_UNUSED)
+static int open_store(void **)
 {
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
@@ -23,7 +23,7 @@ static int open_store(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int close_store(void **state KEDGE_UNUSED)
+static int close_store(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
@@ -60,7 +60,7 @@ static bool is_limited_on_purpose(const char *kind)
 }
 
 /* A stored spec is hardly larger than its struct. */
-static void a_kind_with_a_large_spec_is_listed(void **state KEDGE_UNUSED)
+static void a_kind_with_a_large_spec_is_listed(void **)
 {
 	assert_false(is_large("unregistered"));
 	assert_true(is_large(INVENTORY_KIND));
@@ -111,7 +111,7 @@ static void check_references(const struct kind *k)
 	}
 }
 
-static void a_reference_needs_a_row_unless_it_is_built_in(void **state KEDGE_UNUSED)
+static void a_reference_needs_a_row_unless_it_is_built_in(void **)
 {
 	assert_false(needs_row("image", "absent"));
 	assert_false(needs_row("file", "absent"));
@@ -121,7 +121,7 @@ static void a_reference_needs_a_row_unless_it_is_built_in(void **state KEDGE_UNU
 	}
 }
 
-static void the_store_reads_the_status_of_a_patch_plan(void **state KEDGE_UNUSED)
+static void the_store_reads_the_status_of_a_patch_plan(void **)
 {
 	struct command_resource_own own = {.key = resource_key(patch_plan_kind.name, "plan")};
 	struct patch_status status = {.phase = PATCH_INSTALLING, .is_drained = 1, .vm = "web"};
@@ -141,7 +141,7 @@ static void the_store_reads_the_status_of_a_patch_plan(void **state KEDGE_UNUSED
 	buf_free(&packed);
 }
 
-static void a_rebuild_starts_nothing_early_or_again(void **state KEDGE_UNUSED)
+static void a_rebuild_starts_nothing_early_or_again(void **)
 {
 	size_t controllers = 0, one_time = 0;
 

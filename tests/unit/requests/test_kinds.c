@@ -34,12 +34,12 @@ static struct fixture f;
 static struct principal caller;
 static const struct kind_ops *planned;
 
-static usec_t never(void *ctx KEDGE_UNUSED)
+static usec_t never(void *)
 {
 	return 0;
 }
 
-static int plan_and_commit(void *arg KEDGE_UNUSED, const struct yaml_value *v)
+static int plan_and_commit(void *, const struct yaml_value *v)
 {
 	struct change c = {.applying = xcalloc(1, sizeof *c.applying)};
 	struct api api = {.store = f.s, .caller = &caller, .level_rises_at = never};
@@ -78,7 +78,7 @@ static int put(enum net_role role, const struct kind_ops *ops, const char *yaml)
 	return rc;
 }
 
-static void a_new_kind_refers_to_a_secret(void **state KEDGE_UNUSED)
+static void a_new_kind_refers_to_a_secret(void **)
 {
 	const char *target = "{name: t, url: 'https://example.org', password: s}";
 	const struct command_resource_delete deletion = {{"secret", "s"}};
@@ -112,7 +112,7 @@ static void assert_no_secret_inside(const struct field *group)
 	}
 }
 
-static void every_field_is_stored_in_one_place(void **state KEDGE_UNUSED)
+static void every_field_is_stored_in_one_place(void **)
 {
 	for (size_t i = 0; kind_at(i); i++) {
 		const struct kind_ops *ops = kind_ops_at(i);
@@ -131,7 +131,7 @@ static void every_field_is_stored_in_one_place(void **state KEDGE_UNUSED)
 	}
 }
 
-static void every_kind_verb_and_role(void **state KEDGE_UNUSED)
+static void every_kind_verb_and_role(void **)
 {
 	for (size_t i = 0; kind_at(i); i++) {
 		const char *kind = kind_at(i)->name;
@@ -168,7 +168,7 @@ static bool is_gained(enum net_role role, struct delegation delegation, enum ver
 	return authorize_in(&received, verb, kind, "p") != authorize_in(&plain, verb, kind, "p");
 }
 
-static void a_delegation_adds_only_its_kind(void **state KEDGE_UNUSED)
+static void a_delegation_adds_only_its_kind(void **)
 {
 	const struct delegation hub = {.is_hub = true}, identity = {.is_hub = true, .identity = true},
 				secrets = {.is_hub = true, .secrets = true};

@@ -108,7 +108,7 @@ static void gives(const char *old, const char *doc, const char *wanted)
 	buf_free(&json);
 }
 
-static void what_is_said_is_kept(void **state KEDGE_UNUSED)
+static void what_is_said_is_kept(void **)
 {
 	gives("", "{vcpus: 3}", "");
 	gives("", "{vcpus: 3, text: x, labels: {b: 2, a: 1}}", "{\"text\":\"x\",\"labels\":{\"a\":\"1\",\"b\":\"2\"}}");
@@ -117,7 +117,7 @@ static void what_is_said_is_kept(void **state KEDGE_UNUSED)
 	gives("{text: x}", "{text: ''}", "");
 }
 
-static void lists_of_groups(void **state KEDGE_UNUSED)
+static void lists_of_groups(void **)
 {
 	gives("", "{ports: [{network: lan, address: 10.0.0.1}, {network: dmz, speed: 20}]}",
 	      "{\"ports\":[{\"network\":\"lan\",\"address\":\"10.0.0.1\"},{\"network\":\"dmz\",\"speed\":20}]}");
@@ -125,7 +125,7 @@ static void lists_of_groups(void **state KEDGE_UNUSED)
 }
 
 /* Its keys stay where they are, also in an item; of two of one name each keeps its own. */
-static void what_a_newer_release_wrote_stays(void **state KEDGE_UNUSED)
+static void what_a_newer_release_wrote_stays(void **)
 {
 	gives("{colour: red, text: x}", "{text: y}", "{\"colour\":\"red\",\"text\":\"y\"}");
 	gives("{colour: red}", "{text: ''}", "{\"colour\":\"red\"}");
@@ -147,7 +147,7 @@ static void refused(const char *doc, const char *what)
 		fail_msg("'%s' says not '%s'", m.text, what);
 }
 
-static void limits(void **state KEDGE_UNUSED)
+static void limits(void **)
 {
 	refused("{text: 0123456789abcdef}", "longer than 15 bytes");
 	refused("{text: \"a\\eb\"}", "control characters");
@@ -165,7 +165,7 @@ static void limits(void **state KEDGE_UNUSED)
 }
 
 /* A later release may allow more: what cannot be read here has its default, and the rest is there. */
-static void reading(void **state KEDGE_UNUSED)
+static void reading(void **)
 {
 	struct buf b = packed("{text: much longer than it can be here, colour: red, labels: {a: 1},"
 			      " ports: [{network: lan, vlan: 7, speed: 5}]}"),

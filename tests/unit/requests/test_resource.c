@@ -56,7 +56,7 @@ static void refused(const char *text, const char *place, const char *what)
 		fail_msg("'%s' names not '%s' at '%s'", e.text, what, place);
 }
 
-static void sizes(void **state KEDGE_UNUSED)
+static void sizes(void **)
 {
 	static const struct {
 		const char *text;
@@ -115,7 +115,7 @@ static void sizes(void **state KEDGE_UNUSED)
 }
 
 /* What other programs write, where it can mean one thing only. */
-static void what_is_clear_is_taken(void **state KEDGE_UNUSED)
+static void what_is_clear_is_taken(void **)
 {
 	good("\xef\xbb\xbf" STOPPED, 1); /* a byte-order mark */
 	good("kind: VM\nname: 101\nmemory: 512M\nrun: False\n---\n", 1);
@@ -128,14 +128,14 @@ static void what_is_clear_is_taken(void **state KEDGE_UNUSED)
 	assert_string_equal(docs[0].vm.boot.cmdline, "quiet a=b");
 }
 
-static void what_cannot_be_seen_is_named(void **state KEDGE_UNUSED)
+static void what_cannot_be_seen_is_named(void **)
 {
 	refused("kind: vm\nboot:\n\tkernel: k\n", "3:1", "with spaces, not with tabs");
 	refused("kind:\xc2\xa0vm\nname: a\n", "2:5", "no-break space");
 	refused("kind: vm # \xfc\n", "1:12", "save the file as UTF-8");
 }
 
-static void templates(void **state KEDGE_UNUSED)
+static void templates(void **)
 {
 	good(STOPPED "disks:\n- &d {name: a, size: 1GiB, replicas: 3}\n- {<<: *d, name: b}\n"
 		     "- {name: c, <<: [{size: 2GiB}, *d]}\n",
@@ -152,7 +152,7 @@ static void templates(void **state KEDGE_UNUSED)
 	refused(HEAD "<<: &a {<<: [*a, *a, *a, *a], vcpus: 2}\n", "1:1", "needs the key 'memory'");
 }
 
-static void a_disk_has_a_size_or_is_there(void **state KEDGE_UNUSED)
+static void a_disk_has_a_size_or_is_there(void **)
 {
 	good(STOPPED "disks: [{name: a, volume: old.root}, {name: b, volume: x, size: 1GiB}]\n", 1);
 	refused(STOPPED "disks: [{name: a}]\n", "5:9", "needs the key 'size', or 'volume'");
@@ -160,7 +160,7 @@ static void a_disk_has_a_size_or_is_there(void **state KEDGE_UNUSED)
 	refused("kind: volume\nname: a\nvolume: b\nsize: 1GiB\n", "3:1", "unknown key 'volume'");
 }
 
-static void said_or_not(void **state KEDGE_UNUSED)
+static void said_or_not(void **)
 {
 	good(HEAD "memory: 64MiB\ndisks: [{name: a, size: 1GiB}, {name: b, size: 1GiB, replicas: 2, nodes: []}]\n", 1);
 	assert_true(docs[0].vm.run && !kind_said(&vm_kind, &docs[0].vm, "run"));
@@ -195,7 +195,7 @@ static void not_explained(const char *path, const char *what)
 		fail_msg("'%s' says not '%s'", e.text, what);
 }
 
-static void explain(void **state KEDGE_UNUSED)
+static void explain(void **)
 {
 	char path[400];
 
@@ -214,7 +214,7 @@ static void explain(void **state KEDGE_UNUSED)
 	not_explained(path, "unknown field");
 }
 
-static void schema(void **state KEDGE_UNUSED)
+static void schema(void **)
 {
 	struct buf b = {0};
 
@@ -226,7 +226,7 @@ static void schema(void **state KEDGE_UNUSED)
 }
 
 /* The page is made by `unit_resource --page`. */
-static void page_is_current(void **state KEDGE_UNUSED)
+static void page_is_current(void **)
 {
 	struct buf page = {0}, file = {0};
 
@@ -240,7 +240,7 @@ static void page_is_current(void **state KEDGE_UNUSED)
 }
 
 /* A mapping of nodes says the same as a list of them. */
-static void networks(void **state KEDGE_UNUSED)
+static void networks(void **)
 {
 	good("kind: network\nname: a\nuplink: eth1\nnodes: {n2: {bridge: br1}, n3: {vlan: 7}}\n", 1);
 	assert_int_equal(docs[0].network.n_nodes, 2);
@@ -285,7 +285,7 @@ static void differs(const char *from, const char *to, const char *wanted, bool n
 #define TEN_TIMES(s) s s s s s s s s s s
 #define LONG_TEXT    STOPPED "description: " TEN_TIMES("one two three ")
 
-static void differences(void **state KEDGE_UNUSED)
+static void differences(void **)
 {
 	differs(STOPPED, STOPPED "vcpus: 1\ndisks: []\n", "[]", false);
 	differs(STOPPED, STOPPED "ha: {priority: 7}\n", DIFF("ha.priority", "\"100\"", "\"7\"", "at once"), false);
@@ -331,7 +331,7 @@ static void written(const char *text, const char *part)
 	buf_free(&packed);
 }
 
-static void files_of_what_is_there(void **state KEDGE_UNUSED)
+static void files_of_what_is_there(void **)
 {
 	written(STOPPED, "run: false\n");
 	written("{kind: fleet-rollout, name: r, documents: \"{kind: project, name: a}\\n\\n---\\n {kind: project, "
@@ -358,7 +358,7 @@ static void files_of_what_is_there(void **state KEDGE_UNUSED)
 	written("kind: volume\nname: a.b\nsize: 10GB\nreplicas: 3\n", "replicas: 3\n");
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	free(docs);
 	return 0;

@@ -19,7 +19,7 @@ static struct store_vm vm;
 static struct store_volume disks[2];
 static bool lacks_cards;
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	vm = (struct store_vm){.spec = {.name = "a",
 					.vcpus = 2,
@@ -44,7 +44,7 @@ static void due(size_t n_disks, const char *text)
 	buf_free(&args);
 }
 
-static void has_all(void **state KEDGE_UNUSED)
+static void has_all(void **)
 {
 	due(1, "");
 	vm.spec.run = true;
@@ -54,13 +54,13 @@ static void has_all(void **state KEDGE_UNUSED)
 	due(1, "");
 }
 
-static void lacks_a_card(void **state KEDGE_UNUSED)
+static void lacks_a_card(void **)
 {
 	lacks_cards = true;
 	due(1, "networks");
 }
 
-static void lacks_something(void **state KEDGE_UNUSED)
+static void lacks_something(void **)
 {
 	vm.spec.vcpus = 1;
 	vm.spec.memory_bytes = 160 << 20;
@@ -74,7 +74,7 @@ static void lacks_something(void **state KEDGE_UNUSED)
 	due(1, "cmdline");
 }
 
-static void other_disks(void **state KEDGE_UNUSED)
+static void other_disks(void **)
 {
 	due(0, "disks");
 	due(2, "disks");
@@ -82,7 +82,7 @@ static void other_disks(void **state KEDGE_UNUSED)
 	due(1, "disks");
 }
 
-static void nothing_is_known(void **state KEDGE_UNUSED)
+static void nothing_is_known(void **)
 {
 	struct buf args = {0};
 	struct peer_wait said = {0};
@@ -91,7 +91,7 @@ static void nothing_is_known(void **state KEDGE_UNUSED)
 	assert_string_equal(said.text, "");
 }
 
-static void unmeasured_size(void **state KEDGE_UNUSED)
+static void unmeasured_size(void **)
 {
 	const struct hypervisor_qos qos = {.max_memory = 1ULL << 32};
 	struct vm_size size = restart_live_size(&vm, &qos, (struct vm_size){0});
@@ -101,7 +101,7 @@ static void unmeasured_size(void **state KEDGE_UNUSED)
 	assert_int_equal(restart_live_size(&vm, &qos, (struct vm_size){1, 4096}).memory_bytes, 4096);
 }
 
-static void still_emulated(void **state KEDGE_UNUSED)
+static void still_emulated(void **)
 {
 	uint8_t kvm[] = "qemu\0-accel\0kvm", tcg[] = "qemu\0-accel\0tcg";
 	char text[REASON_BYTES_MAX] = "";
@@ -112,7 +112,7 @@ static void still_emulated(void **state KEDGE_UNUSED)
 	assert_string_equal(text, "emulation -> KVM");
 }
 
-static void a_full_text_hides_no_field(void **state KEDGE_UNUSED)
+static void a_full_text_hides_no_field(void **)
 {
 	uint8_t plain[] = "qemu\0-accel\0kvm";
 	const struct buf args = {.data = plain, .len = sizeof plain};
@@ -128,7 +128,7 @@ static void a_full_text_hides_no_field(void **state KEDGE_UNUSED)
 	}
 }
 
-static void only_an_earlier_release_is_judged_by_its_text(void **state KEDGE_UNUSED)
+static void only_an_earlier_release_is_judged_by_its_text(void **)
 {
 	struct peer_wait report = {.text = "networks, cannot apply the limit"};
 

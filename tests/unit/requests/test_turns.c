@@ -44,50 +44,49 @@ usec_t __wrap_clock_boottime(void)
 	return now;
 }
 
-bool place_awaits_node(struct api *a KEDGE_UNUSED, usec_t *until KEDGE_UNUSED)
+bool place_awaits_node(struct api *, usec_t *)
 {
 	return false;
 }
 
-uint64_t store_changes(const struct store *s KEDGE_UNUSED)
+uint64_t store_changes(const struct store *)
 {
 	return changes;
 }
 
 uint64_t store_applied(const struct store *s) __attribute__((alias("store_changes")));
 
-bool store_vm(struct store *s KEDGE_UNUSED, const char *name KEDGE_UNUSED, struct store_vm *ret KEDGE_UNUSED)
+bool store_vm(struct store *, const char *, struct store_vm *)
 {
 	return false;
 }
 
-bool node_leads(const struct node *n KEDGE_UNUSED)
+bool node_leads(const struct node *)
 {
 	return !is_follower;
 }
 
-bool node_is_settled(const struct node *n KEDGE_UNUSED)
+bool node_is_settled(const struct node *)
 {
 	return true;
 }
 
-bool node_read_begin(struct node *n KEDGE_UNUSED, struct node_read *ret KEDGE_UNUSED)
+bool node_read_begin(struct node *, struct node_read *)
 {
 	return true;
 }
 
-enum node_read_state node_read_poll(struct node *n KEDGE_UNUSED, const struct node_read *read KEDGE_UNUSED)
+enum node_read_state node_read_poll(struct node *, const struct node_read *)
 {
 	return NODE_READ_READY;
 }
 
-void consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_view *ret)
+void consensus_view(struct consensus *, struct consensus_view *ret)
 {
 	*ret = (struct consensus_view){.leader = is_follower ? 2 : 0};
 }
 
-int consensus_propose(struct consensus *c KEDGE_UNUSED, const void *entry KEDGE_UNUSED, size_t n KEDGE_UNUSED,
-		      consensus_done done, void *ctx)
+int consensus_propose(struct consensus *, const void *, size_t, consensus_done done, void *ctx)
 {
 	n_proposed++;
 	proposed = done;
@@ -100,90 +99,84 @@ int consensus_propose_derived(struct consensus *c, const void *entry, size_t n, 
 	return consensus_propose(c, entry, n, done, ctx);
 }
 
-bool node_failover_is_near(const struct node *n KEDGE_UNUSED)
+bool node_failover_is_near(const struct node *)
 {
 	return false;
 }
 
-bool node_lease_valid(const struct node *n KEDGE_UNUSED)
+bool node_lease_valid(const struct node *)
 {
 	return false;
 }
 
-bool node_knows(const struct node *n KEDGE_UNUSED)
+bool node_knows(const struct node *)
 {
 	return true;
 }
 
-usec_t node_lease_deadline(const struct node *n KEDGE_UNUSED)
+usec_t node_lease_deadline(const struct node *)
 {
 	return 0;
 }
 
-void bridge_claim_log(struct bridge *b KEDGE_UNUSED, enum bridge_side side KEDGE_UNUSED, bool claims)
+void bridge_claim_log(struct bridge *, enum bridge_side, bool claims)
 {
 	is_log_claimed = claims;
 }
 
-bool bridge_must_yield(const struct bridge *b KEDGE_UNUSED, enum bridge_side side KEDGE_UNUSED)
+bool bridge_must_yield(const struct bridge *, enum bridge_side)
 {
 	return false;
 }
 
-void ctl_hand_over(struct request *r KEDGE_UNUSED)
+void ctl_hand_over(struct request *)
 {
 	fail();
 }
 
-bool ctl_leave_to_core(struct request *r KEDGE_UNUSED)
+bool ctl_leave_to_core(struct request *)
 {
 	return false;
 }
 
-int apply_check_leader(struct api *a KEDGE_UNUSED, node_id_t leader, const struct msgpack_object *params KEDGE_UNUSED,
-		       struct err *e)
+int apply_check_leader(struct api *, node_id_t leader, const struct msgpack_object *, struct err *e)
 {
 	return leader == api.self ? err_set(e, PROTO_E_CONFLICT, "a node has no link to itself, and so no level") : 0;
 }
 
-int ctl_files_check(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
-		    struct err *e KEDGE_UNUSED)
+int ctl_files_check(struct api *, const struct msgpack_object *, struct err *)
 {
 	return 0;
 }
 
-size_t net_peer_queued(const struct net *net KEDGE_UNUSED, node_id_t node)
+size_t net_peer_queued(const struct net *, node_id_t node)
 {
 	assert_int_equal(node, 2);
 	return queued;
 }
 
-void list_cache_step(struct api *a KEDGE_UNUSED)
+void list_cache_step(struct api *)
 {
 }
 
-void list_cache_clear(struct api *a KEDGE_UNUSED)
+void list_cache_clear(struct api *)
 {
 }
 
-void guests_ask_agent(struct guests *g KEDGE_UNUSED, struct request *r KEDGE_UNUSED,
-		      const struct store_vm *vm KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED)
+void guests_ask_agent(struct guests *, struct request *, const struct store_vm *, const struct msgpack_object *)
 {
 }
 
-bool console_find_vm(struct store *store KEDGE_UNUSED, const char *method KEDGE_UNUSED, const char *name KEDGE_UNUSED,
-		     const struct msgpack_object *params KEDGE_UNUSED, struct store_vm *ret KEDGE_UNUSED)
+bool console_find_vm(struct store *, const char *, const char *, const struct msgpack_object *, struct store_vm *)
 {
 	return false;
 }
 
-void console_request(struct console *c KEDGE_UNUSED, struct request *r KEDGE_UNUSED,
-		     const struct store_vm *vm KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED)
+void console_request(struct console *, struct request *, const struct store_vm *, const struct msgpack_object *)
 {
 }
 
-void images_request(struct images *im KEDGE_UNUSED, struct request *r KEDGE_UNUSED, const void *conn KEDGE_UNUSED,
-		    const char *method KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED)
+void images_request(struct images *, struct request *, const void *, const char *, const struct msgpack_object *)
 {
 }
 
@@ -192,35 +185,33 @@ void *net_conn_data(const struct net_conn *c)
 	return (void *)c;
 }
 
-void net_conn_close(struct net_conn *c KEDGE_UNUSED)
+void net_conn_close(struct net_conn *)
 {
 }
 
-bool net_conn_is_surplus(const struct net_conn *c KEDGE_UNUSED)
+bool net_conn_is_surplus(const struct net_conn *)
 {
 	return false;
 }
 
-const char *net_conn_host(const struct net_conn *c KEDGE_UNUSED)
+const char *net_conn_host(const struct net_conn *)
 {
 	return "";
 }
 
-int net_conn_send(struct net_conn *c KEDGE_UNUSED, const void *p KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+int net_conn_send(struct net_conn *, const void *, size_t)
 {
 	return 0;
 }
 
-int net_peer_send(struct net *net KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, const void *p KEDGE_UNUSED,
-		  size_t n KEDGE_UNUSED)
+int net_peer_send(struct net *, node_id_t, const void *, size_t)
 {
 	queued += 200 << 10; /* as if each frame were large */
 	n_frames++;
 	return 0;
 }
 
-bool view_status(struct api *a KEDGE_UNUSED, struct listing *l KEDGE_UNUSED, bool is_local KEDGE_UNUSED,
-		 bool quorum KEDGE_UNUSED, bool is_brief KEDGE_UNUSED)
+bool view_status(struct api *, struct listing *, bool, bool, bool)
 {
 	return true;
 }
@@ -233,8 +224,7 @@ struct applying *applying_free(struct applying *a)
 	return NULL;
 }
 
-static int list(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED, struct listing *l,
-		struct err *e KEDGE_UNUSED)
+static int list(struct api *, const struct msgpack_object *, struct listing *l, struct err *)
 {
 	if (l->next == 0) {
 		n_begun++;
@@ -251,8 +241,7 @@ static int list(struct api *a KEDGE_UNUSED, const struct msgpack_object *params 
 	return 0;
 }
 
-static int change(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED, struct change *c,
-		  struct err *e KEDGE_UNUSED)
+static int change(struct api *, const struct msgpack_object *, struct change *c, struct err *)
 {
 	if (!c->applying) {
 		n_begun++;
@@ -268,8 +257,7 @@ static int change(struct api *a KEDGE_UNUSED, const struct msgpack_object *param
 	return 0;
 }
 
-static int look(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-		struct err *e KEDGE_UNUSED)
+static int look(struct api *, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	now += ROW;
 	pack_nil(out);
@@ -290,56 +278,54 @@ const struct method *method_find(const char *name)
 	return NULL;
 }
 
-int method_check(struct api *a KEDGE_UNUSED, const struct method *m KEDGE_UNUSED,
-		 const struct principal *who KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
-		 struct err *e KEDGE_UNUSED)
+int method_check(struct api *, const struct method *, const struct principal *, const struct msgpack_object *,
+		 struct err *)
 {
 	return 0;
 }
 
-int method_check_object(struct api *a KEDGE_UNUSED, const struct method *m KEDGE_UNUSED,
-			const struct principal *who KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
-			struct err *e KEDGE_UNUSED)
+int method_check_object(struct api *, const struct method *, const struct principal *, const struct msgpack_object *,
+			struct err *)
 {
 	return 0;
 }
 
-void principal_pack_grants(const struct principal *who KEDGE_UNUSED, struct buf *ret KEDGE_UNUSED)
+void principal_pack_grants(const struct principal *, struct buf *)
 {
 }
 
-void principal_read_grants(struct principal *who KEDGE_UNUSED, const struct message_bin *packed KEDGE_UNUSED)
+void principal_read_grants(struct principal *, const struct message_bin *)
 {
 }
 
-const char *principal_role_name(const struct principal *who KEDGE_UNUSED)
+const char *principal_role_name(const struct principal *)
 {
 	return "";
 }
 
 const struct message_type command_principal_type;
 
-bool store_node(struct store *s KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, struct store_node *ret KEDGE_UNUSED)
+bool store_node(struct store *, node_id_t, struct store_node *)
 {
 	return true;
 }
 
-uint32_t store_level(const struct store *s KEDGE_UNUSED)
+uint32_t store_level(const struct store *)
 {
 	return 1;
 }
 
-node_id_t method_node(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED)
+node_id_t method_node(struct api *, const struct msgpack_object *)
 {
 	return 0;
 }
 
-bool witness_is(struct api *a KEDGE_UNUSED, node_id_t node KEDGE_UNUSED)
+bool witness_is(struct api *, node_id_t)
 {
 	return false;
 }
 
-bool method_session(const struct msgpack_object *params KEDGE_UNUSED, uint64_t *ret_session, uint64_t *ret_num)
+bool method_session(const struct msgpack_object *, uint64_t *ret_session, uint64_t *ret_num)
 {
 	*ret_session = *ret_num = 1;
 	return true;
@@ -414,12 +400,12 @@ static unsigned finish(void)
 	return turns;
 }
 
-static bool is_founding(void *ctx KEDGE_UNUSED)
+static bool is_founding(void *)
 {
 	return false;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	now = USEC_PER_SEC;
 	n_documents = ROWS;
@@ -431,13 +417,13 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	ctl = ctl_free(ctl);
 	return 0;
 }
 
-static void a_long_list_takes_several_turns(void **state KEDGE_UNUSED)
+static void a_long_list_takes_several_turns(void **)
 {
 	ask(NET_ROLE_VIEWER, "list");
 	assert_in_range(finish(), ROWS * ROW / TURN, ROWS);
@@ -446,7 +432,7 @@ static void a_long_list_takes_several_turns(void **state KEDGE_UNUSED)
 	assert_int_equal(n_begun, 1);
 }
 
-static void a_long_change_becomes_one_entry(void **state KEDGE_UNUSED)
+static void a_long_change_becomes_one_entry(void **)
 {
 	ask(NET_ROLE_OPERATOR, "change");
 	assert_in_range(finish(), ROWS * ROW / TURN, ROWS);
@@ -454,7 +440,7 @@ static void a_long_change_becomes_one_entry(void **state KEDGE_UNUSED)
 	assert_int_equal(n_begun, 1);
 }
 
-static void an_overtaken_change_is_planned_again(void **state KEDGE_UNUSED)
+static void an_overtaken_change_is_planned_again(void **)
 {
 	n_overtaken = 1;
 	ask(NET_ROLE_OPERATOR, "change");
@@ -467,7 +453,7 @@ static void an_overtaken_change_is_planned_again(void **state KEDGE_UNUSED)
 	assert_int_equal(n_answers - n_errors, 1);
 }
 
-static void a_change_waits_for_the_barrier_of_a_new_leader(void **state KEDGE_UNUSED)
+static void a_change_waits_for_the_barrier_of_a_new_leader(void **)
 {
 	is_follower = true;
 	api.self = 2;
@@ -481,7 +467,7 @@ static void a_change_waits_for_the_barrier_of_a_new_leader(void **state KEDGE_UN
 }
 
 /* In the end it takes one long turn, or it would never be done. */
-static void a_new_state_is_told_from_its_beginning(void **state KEDGE_UNUSED)
+static void a_new_state_is_told_from_its_beginning(void **)
 {
 	static const char *const both[] = {"list", "change"};
 
@@ -501,7 +487,7 @@ static void a_new_state_is_told_from_its_beginning(void **state KEDGE_UNUSED)
 	}
 }
 
-static void a_change_that_cannot_finish_is_refused(void **state KEDGE_UNUSED)
+static void a_change_that_cannot_finish_is_refused(void **)
 {
 	bool goes_on = true;
 
@@ -516,7 +502,7 @@ static void a_change_that_cannot_finish_is_refused(void **state KEDGE_UNUSED)
 	assert_int_equal(n_proposed, 0);
 }
 
-static void many_requests_share_a_turn(void **state KEDGE_UNUSED)
+static void many_requests_share_a_turn(void **)
 {
 	bool goes_on;
 
@@ -532,7 +518,7 @@ static void many_requests_share_a_turn(void **state KEDGE_UNUSED)
 	assert_int_equal(n_errors, 0);
 }
 
-static void nobody_takes_all_places(void **state KEDGE_UNUSED)
+static void nobody_takes_all_places(void **)
 {
 	struct client clients[2] = {0};
 	struct net_conn *greedy = (struct net_conn *)&clients[0], *other = (struct net_conn *)&clients[1];
@@ -549,7 +535,7 @@ static void nobody_takes_all_places(void **state KEDGE_UNUSED)
 }
 
 /* Of a follower's forwarded requests and of the leader's responses, each turn sends what the link has drained. */
-static void clients_leave_the_link_to_leases(void **state KEDGE_UNUSED)
+static void clients_leave_the_link_to_leases(void **)
 {
 	for (int side = 0; side < 2; side++) {
 		is_follower = side == 1;

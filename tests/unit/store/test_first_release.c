@@ -95,7 +95,7 @@ static struct store *replay(const struct buf *log, uint64_t last)
 }
 
 /* The state at an index depends on the log only, never on the program that applied it. */
-static void the_log_gives_the_states(void **state KEDGE_UNUSED)
+static void the_log_gives_the_states(void **)
 {
 	struct buf log = {0};
 
@@ -114,7 +114,7 @@ static void the_log_gives_the_states(void **state KEDGE_UNUSED)
 }
 
 /* A node restores a witness's snapshot in memory, and that snapshot may be from an earlier release. */
-static void an_image_in_memory_gets_the_new_tables(void **state KEDGE_UNUSED)
+static void an_image_in_memory_gets_the_new_tables(void **)
 {
 	struct buf file = {0};
 	struct store_vm vm;
@@ -214,7 +214,7 @@ static void ask_again(struct store *s, const struct buf *log, uint64_t index)
 	assert_int_not_equal(store_hash(s), hash); /* by the index alone */
 }
 
-static void the_level_rises_and_all_is_there(void **state KEDGE_UNUSED)
+static void the_level_rises_and_all_is_there(void **)
 {
 	const struct command_head head = {.level = 2, .wall = 1, .actor = "test", .bodies = 1};
 	const struct command_level level = {2};

@@ -43,20 +43,20 @@ static int read_pem(const char *dir, const char *path)
 	return rc;
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	shell("mkdir -p node/pki; touch node/unlock");
 	return storage_key_cache("node", key, NULL);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	storage_key_forget("node");
 	storage_key_forget("copy");
 	return system("rm -rf node copy");
 }
 
-static void the_cache_is_private_and_not_copied(void **state KEDGE_UNUSED)
+static void the_cache_is_private_and_not_copied(void **)
 {
 	char path[PATH_BYTES_MAX], file[PATH_BYTES_MAX + 8];
 	struct stat st;
@@ -73,7 +73,7 @@ static void the_cache_is_private_and_not_copied(void **state KEDGE_UNUSED)
 	assert_int_equal(access(path, F_OK), -1);
 }
 
-static void a_plain_node_writes_plain_files(void **state KEDGE_UNUSED)
+static void a_plain_node_writes_plain_files(void **)
 {
 	shell("rm node/unlock");
 	assert_int_equal(storage_file_write("node", "node/pki/k", PEM, strlen(PEM), NULL), 0);
@@ -81,7 +81,7 @@ static void a_plain_node_writes_plain_files(void **state KEDGE_UNUSED)
 	assert_int_equal(read_pem("node", "node/pki/k"), 0);
 }
 
-static void a_locked_node_neither_reads_nor_writes(void **state KEDGE_UNUSED)
+static void a_locked_node_neither_reads_nor_writes(void **)
 {
 	assert_int_equal(storage_file_write("node", "node/pki/k", PEM, strlen(PEM), NULL), 0);
 	assert_int_equal(read_pem(NULL, "node/pki/k"), 0);
@@ -93,7 +93,7 @@ static void a_locked_node_neither_reads_nor_writes(void **state KEDGE_UNUSED)
 }
 
 /* Without its magic number, a file is returned as it is, and is then no valid key. */
-static void no_damaged_file_is_decrypted(void **state KEDGE_UNUSED)
+static void no_damaged_file_is_decrypted(void **)
 {
 	struct buf file = {0};
 
@@ -111,7 +111,7 @@ static void no_damaged_file_is_decrypted(void **state KEDGE_UNUSED)
 	buf_free(&file);
 }
 
-static void opening_encrypts_every_private_key(void **state KEDGE_UNUSED)
+static void opening_encrypts_every_private_key(void **)
 {
 	static const char *const paths[] = {"node/own", "node/pki/ca.key", "node/pki/copy.pem", "node/pki/k.new"};
 
@@ -124,7 +124,7 @@ static void opening_encrypts_every_private_key(void **state KEDGE_UNUSED)
 		assert_int_equal(read_pem("node", paths[i]), i < 3 ? 0 : -ENOENT);
 }
 
-static void a_wrong_key_changes_nothing(void **state KEDGE_UNUSED)
+static void a_wrong_key_changes_nothing(void **)
 {
 	put("node/pki/k", PEM, strlen(PEM));
 	assert_int_equal(storage_open("node", "node/pki/k", found, NULL), 0);
@@ -173,7 +173,7 @@ static void expect_rows(const char *path, int n)
 #define SPOIL "BEGIN; UPDATE t SET v = 'x' || v; UPDATE t SET v = 'x' || v;"
 
 /* A small cache makes SQLite overwrite frames within a transaction, and then rewrite their checksums. */
-static void the_wal_is_recovered_and_may_be_torn(void **state KEDGE_UNUSED)
+static void the_wal_is_recovered_and_may_be_torn(void **)
 {
 	sqlite3 *db = run("node/db", "PRAGMA journal_mode=WAL; PRAGMA wal_autocheckpoint=0;" FILL SPOIL
 				     "UPDATE t SET v = substr(v, 3); COMMIT; DELETE FROM t WHERE rowid > 100;");
@@ -186,7 +186,7 @@ static void the_wal_is_recovered_and_may_be_torn(void **state KEDGE_UNUSED)
 	shell("! grep -rq MARKER node");
 }
 
-static void a_hot_journal_is_rolled_back(void **state KEDGE_UNUSED)
+static void a_hot_journal_is_rolled_back(void **)
 {
 	sqlite3 *db = run("node/db", FILL SPOIL);
 
@@ -195,7 +195,7 @@ static void a_hot_journal_is_rolled_back(void **state KEDGE_UNUSED)
 	(void)sqlite3_close(db);
 }
 
-static void temporary_files_are_encrypted(void **state KEDGE_UNUSED)
+static void temporary_files_are_encrypted(void **)
 {
 	sqlite3 *db = run("", "PRAGMA temp_store=FILE;" FILL);
 
@@ -204,7 +204,7 @@ static void temporary_files_are_encrypted(void **state KEDGE_UNUSED)
 	(void)sqlite3_close(db);
 }
 
-static void a_damaged_state_is_set_aside(void **state KEDGE_UNUSED)
+static void a_damaged_state_is_set_aside(void **)
 {
 	static const char *const scripts[] = {
 		"printf 0123456789 | dd of=state.db conv=notrunc status=none",
@@ -228,7 +228,7 @@ static void a_damaged_state_is_set_aside(void **state KEDGE_UNUSED)
 	shell("! grep -rq 'CREATE TABLE' node");
 }
 
-static void a_restored_image_is_encrypted(void **state KEDGE_UNUSED)
+static void a_restored_image_is_encrypted(void **)
 {
 	struct store *memory = NULL, *s = NULL;
 	void *image = NULL;
@@ -245,7 +245,7 @@ static void a_restored_image_is_encrypted(void **state KEDGE_UNUSED)
 	(void)store_close(memory);
 }
 
-static void an_encrypted_state_is_compacted(void **state KEDGE_UNUSED)
+static void an_encrypted_state_is_compacted(void **)
 {
 	struct store *s = NULL;
 	void *image = NULL;

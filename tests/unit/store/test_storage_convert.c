@@ -61,7 +61,7 @@ void folder_path(const struct agent *a, const char *file, char ret[PATH_BYTES_MA
 	(void)snprintf(ret, PATH_BYTES_MAX + 32, "%s/%s", a->config.dir, file);
 }
 
-uint64_t self_server(const struct agent *a KEDGE_UNUSED)
+uint64_t self_server(const struct agent *)
 {
 	return 1;
 }
@@ -141,13 +141,13 @@ static bool succeeds(void (*body)(void))
 	return WEXITSTATUS(status) == 0;
 }
 
-static void done_cb(struct raft_io_append *req KEDGE_UNUSED, int status)
+static void done_cb(struct raft_io_append *, int status)
 {
 	CHECK(status == 0);
 	is_done = true;
 }
 
-static void put_cb(struct raft_io_snapshot_put *req KEDGE_UNUSED, int status)
+static void put_cb(struct raft_io_snapshot_put *, int status)
 {
 	done_cb(NULL, status);
 }
@@ -332,7 +332,7 @@ static void load_log(void)
 }
 
 /* Loading an open segment takes longer than all the other steps together. */
-static int close_saved_segments(void **state KEDGE_UNUSED)
+static int close_saved_segments(void **)
 {
 	restore_plain_node();
 	assert_true(succeeds(load_log));
@@ -340,17 +340,17 @@ static int close_saved_segments(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static void a_crash_at_any_step(void **state KEDGE_UNUSED)
+static void a_crash_at_any_step(void **)
 {
 	interrupt_each_step(FAULT_CRASH);
 }
 
-static void an_io_error_at_any_step(void **state KEDGE_UNUSED)
+static void an_io_error_at_any_step(void **)
 {
 	interrupt_each_step(FAULT_IO_ERROR);
 }
 
-static void a_power_loss_at_any_step(void **state KEDGE_UNUSED)
+static void a_power_loss_at_any_step(void **)
 {
 	storage_key_forget(NODE);
 	if (!has_mounts ||
@@ -372,7 +372,7 @@ static void change(const char *script)
 	shell(line);
 }
 
-static void damage_is_detected_before_and_after(void **state KEDGE_UNUSED)
+static void damage_is_detected_before_and_after(void **)
 {
 	static const struct {
 		const char *script;
@@ -399,7 +399,7 @@ static void damage_is_detected_before_and_after(void **state KEDGE_UNUSED)
 	}
 }
 
-static void the_conversion_can_be_repeated(void **state KEDGE_UNUSED)
+static void the_conversion_can_be_repeated(void **)
 {
 	restore_plain_node();
 	change("cp -a raft raft.old");
@@ -412,7 +412,7 @@ static void the_conversion_can_be_repeated(void **state KEDGE_UNUSED)
 	expect(INTEGRITY_OK, true);
 }
 
-static void a_read_only_key_is_refused_beforehand(void **state KEDGE_UNUSED)
+static void a_read_only_key_is_refused_beforehand(void **)
 {
 	restore_plain_node();
 	if (!has_mounts)
@@ -425,17 +425,17 @@ static void a_read_only_key_is_refused_beforehand(void **state KEDGE_UNUSED)
 
 static unsigned callbacks;
 
-static void canceled_cb(struct raft_io_snapshot_put *req KEDGE_UNUSED, int status)
+static void canceled_cb(struct raft_io_snapshot_put *, int status)
 {
 	CHECK(status == RAFT_CANCELED && callbacks++ < 2);
 }
 
-static void got_cb(struct raft_io_snapshot_get *req KEDGE_UNUSED, struct raft_snapshot *snapshot, int status)
+static void got_cb(struct raft_io_snapshot_get *, struct raft_snapshot *snapshot, int status)
 {
 	CHECK(status == 0 && memcmp(snapshot->bufs[0].base, "SQLite", 6) == 0 && callbacks++ < 2);
 }
 
-static void closed_cb(struct raft_io *io KEDGE_UNUSED)
+static void closed_cb(struct raft_io *)
 {
 	CHECK(callbacks++ == 2);
 }
@@ -458,13 +458,13 @@ static void close_during_snapshots(void)
 	CHECK(callbacks == 3);
 }
 
-static void closing_waits_for_the_workers(void **state KEDGE_UNUSED)
+static void closing_waits_for_the_workers(void **)
 {
 	restore_plain_node();
 	assert_true(succeeds(close_during_snapshots));
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	shell("mkdir -p " NODE "/raft " NODE "/pki");
 	assert_true(succeeds(write_plain_node));

@@ -308,7 +308,7 @@ static void a_snapshot_is_the_same_state(void **state)
 }
 
 /* What was committed is there when the file is opened again; what was not yet, is not. */
-static void a_commit_is_durable(void **state KEDGE_UNUSED)
+static void a_commit_is_durable(void **)
 {
 	char path[] = "/tmp/kedge-unit-XXXXXX", wal[64];
 	struct fixture f = {0};
@@ -334,7 +334,7 @@ static void a_commit_is_durable(void **state KEDGE_UNUSED)
 }
 
 /* Without descriptors it is not told, and nothing else comes of it. */
-static void a_worker_hashes_the_same_state(void **state KEDGE_UNUSED)
+static void a_worker_hashes_the_same_state(void **)
 {
 	char path[] = "/tmp/kedge-unit-XXXXXX", side[64];
 	uint64_t applied = 0, hash = 0;

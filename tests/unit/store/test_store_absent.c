@@ -101,19 +101,19 @@ static void create(uint32_t level)
 	change_second(ADD);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	create(FEATURE_POOL_IMPORT);
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void only_the_last_replica_continues(void **state KEDGE_UNUSED)
+static void only_the_last_replica_continues(void **)
 {
 	assert_int_equal(replace(2, 4), 0);
 	assert_int_equal(apply(&f, &command_node_remove_type, &(struct command_node_remove){"n1"}), PROTO_E_CONFLICT);
@@ -124,7 +124,7 @@ static void only_the_last_replica_continues(void **state KEDGE_UNUSED)
 	assert_string_equal(states(), "---OP");
 }
 
-static void an_old_image_of_the_last_replica_is_kept(void **state KEDGE_UNUSED)
+static void an_old_image_of_the_last_replica_is_kept(void **)
 {
 	change_second(REMOVE);
 	assert_int_equal(replace(1, 4), 0);
@@ -134,7 +134,7 @@ static void an_old_image_of_the_last_replica_is_kept(void **state KEDGE_UNUSED)
 	assert_int_equal(states()[4], 'K');
 }
 
-static void a_force_ends_the_wait(void **state KEDGE_UNUSED)
+static void a_force_ends_the_wait(void **)
 {
 	change_second(REMOVE);
 	assert_int_equal(replace(1, 4), 0);
@@ -145,7 +145,7 @@ static void a_force_ends_the_wait(void **state KEDGE_UNUSED)
 	assert_string_equal(states(), "---KP");
 }
 
-static void a_cold_start_keeps_an_absent_replica(void **state KEDGE_UNUSED)
+static void a_cold_start_keeps_an_absent_replica(void **)
 {
 	assert_int_equal(replace(2, 4), 0);
 	report(1, INCARNATION + 1);
@@ -154,7 +154,7 @@ static void a_cold_start_keeps_an_absent_replica(void **state KEDGE_UNUSED)
 	assert_string_equal(states(), "P--K-");
 }
 
-static void the_kept_mark_outlives_its_node(void **state KEDGE_UNUSED)
+static void the_kept_mark_outlives_its_node(void **)
 {
 	change_second(REMOVE);
 	report(2, STORE_KEPT);
@@ -163,7 +163,7 @@ static void the_kept_mark_outlives_its_node(void **state KEDGE_UNUSED)
 	assert_string_equal(states(), "P--K-");
 }
 
-static void unknown_and_later_files_are_kept(void **state KEDGE_UNUSED)
+static void unknown_and_later_files_are_kept(void **)
 {
 	assert_int_equal(replace(2, 4), 0);
 	assert_int_equal(import(9, SPARE, 1), 0);
@@ -174,7 +174,7 @@ static void unknown_and_later_files_are_kept(void **state KEDGE_UNUSED)
 	assert_int_equal(import(8, SPARE, 1), PROTO_E_CONFLICT);
 }
 
-static void a_disk_moves_between_members(void **state KEDGE_UNUSED)
+static void a_disk_moves_between_members(void **)
 {
 	assert_int_equal(import(1, 2, 2), PROTO_E_CONFLICT);
 	assert_int_equal(import(1, SPARE, 2), PROTO_E_CONFLICT);
@@ -183,7 +183,7 @@ static void a_disk_moves_between_members(void **state KEDGE_UNUSED)
 	assert_string_equal(states(), "AOP--");
 }
 
-static void previous_level_is_unchanged(void **state KEDGE_UNUSED)
+static void previous_level_is_unchanged(void **)
 {
 	create(FEATURE_POOL_IMPORT - 1);
 	assert_int_equal(replace(2, 4), 0);

@@ -22,7 +22,7 @@ static void rise_to(uint32_t level)
 		assert_int_equal(apply(&f, &command_level_type, &l), 0);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
@@ -30,7 +30,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
@@ -71,7 +71,7 @@ static const char *unbounded_table(void)
 	return name;
 }
 
-static void every_table_has_a_bound(void **state KEDGE_UNUSED)
+static void every_table_has_a_bound(void **)
 {
 	uint64_t bytes = DEFINITION_BYTES_TOTAL + SEED_BYTES_TOTAL;
 
@@ -99,7 +99,7 @@ static int request(uint64_t session, uint64_t num)
 	return r.code;
 }
 
-static void answers_expire_but_nothing_applies_twice(void **state KEDGE_UNUSED)
+static void answers_expire_but_nothing_applies_twice(void **)
 {
 	const uint64_t sessions = SESSION_WINDOWS_MAX + 10;
 	uint64_t events;
@@ -118,7 +118,7 @@ static void answers_expire_but_nothing_applies_twice(void **state KEDGE_UNUSED)
 	assert_int_equal(number("SELECT event_max FROM meta"), events + 1);
 }
 
-static void the_answers_of_an_older_release_leave_the_snapshot(void **state KEDGE_UNUSED)
+static void the_answers_of_an_older_release_leave_the_snapshot(void **)
 {
 	struct store_touched touched;
 	uint64_t before, hash;
@@ -155,7 +155,7 @@ static int put(const char *kind, const char *name, size_t bytes)
 	return apply(&f, &command_resource_put_type, &c);
 }
 
-static void a_full_state_refuses_only_growth(void **state KEDGE_UNUSED)
+static void a_full_state_refuses_only_growth(void **)
 {
 	const struct command_node_add node = {.node = 1, .name = "n1", .address = "127.0.0.1:1"};
 	const struct command_resource_delete deletion = {resource_key("large", "1")};
@@ -181,7 +181,7 @@ static void a_full_state_refuses_only_growth(void **state KEDGE_UNUSED)
 }
 
 /* A drain stores the home in the entry that begins the migration. */
-static void a_home_is_no_definition(void **state KEDGE_UNUSED)
+static void a_home_is_no_definition(void **)
 {
 	struct store_stamp before, after;
 
@@ -194,7 +194,7 @@ static void a_home_is_no_definition(void **state KEDGE_UNUSED)
 	assert_true(after.count == before.count && after.latest == before.latest);
 }
 
-static void join_tokens_are_limited(void **state KEDGE_UNUSED)
+static void join_tokens_are_limited(void **)
 {
 	rise_to(FEATURE_BOUNDED_STATE);
 	FILL(JOIN_TOKENS_MAX - 1, "INSERT INTO tokens SELECT i, '', '', 0, 0 FROM n");

@@ -77,28 +77,28 @@ static bool blames_the_node(const char *reason)
 	return is_blamed;
 }
 
-static void crashes_count(void **state KEDGE_UNUSED)
+static void crashes_count(void **)
 {
 	assert_true(blames_the_node("QEMU exited"));
 	assert_true(blames_the_node("QEMU exited immediately"));
 	assert_true(blames_the_node("guest watchdog expired (generation 2)"));
 }
 
-static void failures_of_the_workload_do_not(void **state KEDGE_UNUSED)
+static void failures_of_the_workload_do_not(void **)
 {
 	assert_false(blames_the_node("the program exited with status 2"));
 	assert_false(blames_the_node("QEMU exited after the guest powered off"));
 	assert_false(blames_the_node("health check failed: connection refused (generation 2)"));
 }
 
-static void a_code_decides_instead_of_the_text(void **state KEDGE_UNUSED)
+static void a_code_decides_instead_of_the_text(void **)
 {
 	assert_true(blames_at(FEATURE_FAILURE_CODES, FAILURE_OTHER, "cannot find the program qemu-system-x86_64"));
 	for (enum failure_code code = FAILURE_POWERED_OFF; code <= FAILURE_PROGRAM; code++)
 		assert_false(blames_at(FEATURE_FAILURE_CODES, code, "any other words"));
 }
 
-static void the_previous_release_reads_a_failure_without_a_code(void **state KEDGE_UNUSED)
+static void the_previous_release_reads_a_failure_without_a_code(void **)
 {
 	struct message_type previous = command_vm_failed_type;
 	struct command_vm_failed c = {.vm = "a"};

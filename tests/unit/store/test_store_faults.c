@@ -26,7 +26,7 @@ static void rise_to(uint32_t level)
 		assert_int_equal(apply(&f, &command_level_type, &(struct command_level){store_level(f.s) + 1}), 0);
 }
 
-static int setup(void **state KEDGE_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
@@ -34,7 +34,7 @@ static int setup(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state KEDGE_UNUSED)
+static int teardown(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
@@ -49,14 +49,14 @@ static void expect_refusal(const char *cause)
 	assert_int_equal(apply(&f, &command_vm_put_type, &web), 0);
 }
 
-static void a_wide_text_is_refused(void **state KEDGE_UNUSED)
+static void a_wide_text_is_refused(void **)
 {
 	rise_to(FEATURE_WIDTHS);
 	run("CREATE TRIGGER bug AFTER INSERT ON placements BEGIN " WIDEN "; END");
 	expect_refusal("vms.machine has at most 31 bytes");
 }
 
-static void a_violated_constraint_is_refused(void **state KEDGE_UNUSED)
+static void a_violated_constraint_is_refused(void **)
 {
 	run("CREATE TRIGGER bug AFTER INSERT ON placements BEGIN UPDATE vms SET mac = NULL; END");
 	expect_refusal("vms.mac");
@@ -73,7 +73,7 @@ static void expect_report(const char *column, const char *key)
 	assert_string_equal(rows[0].key, key);
 }
 
-static void an_earlier_wide_row_is_listed_changed_and_deleted(void **state KEDGE_UNUSED)
+static void an_earlier_wide_row_is_listed_changed_and_deleted(void **)
 {
 	struct store_vm vm;
 
@@ -88,7 +88,7 @@ static void an_earlier_wide_row_is_listed_changed_and_deleted(void **state KEDGE
 	expect_report(NULL, NULL);
 }
 
-static void a_malformed_record_is_reported(void **state KEDGE_UNUSED)
+static void a_malformed_record_is_reported(void **)
 {
 	run("INSERT INTO resources(kind, name, uid, revision, spec) VALUES('power', 'operation', 1, 1, x'c1')");
 	store_power(f.s, &(struct store_power){0});
@@ -96,7 +96,7 @@ static void a_malformed_record_is_reported(void **state KEDGE_UNUSED)
 	assert_false(store_spec_is_readable(f.s, "power", "operation"));
 }
 
-static void too_many_rows_are_reported(void **state KEDGE_UNUSED)
+static void too_many_rows_are_reported(void **)
 {
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
 
@@ -107,7 +107,7 @@ static void too_many_rows_are_reported(void **state KEDGE_UNUSED)
 }
 
 /* Its row has the only key that is longer than a name. */
-static void a_file_of_a_project_fits(void **state KEDGE_UNUSED)
+static void a_file_of_a_project_fits(void **)
 {
 	const struct command_node_add node = {.node = 1, .name = "n1", .address = "a:1", .role = "node"};
 	const struct command_project_enter enter = {PROJECT_DEFAULT};

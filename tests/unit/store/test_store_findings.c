@@ -17,7 +17,7 @@ static int report(struct fixture *f, uint32_t epoch, struct engine_findings find
 	return apply(f, &command_volume_findings_type, &c);
 }
 
-static void no_replica_is_removed_until_a_scrub_decides(void **state KEDGE_UNUSED)
+static void no_replica_is_removed_until_a_scrub_decides(void **)
 {
 	const struct command_node_add nodes[] = {{.node = 1, .name = "n1", .address = "127.0.0.1:1"},
 						 {.node = 2, .name = "n2", .address = "127.0.0.2:1"}};
@@ -47,7 +47,7 @@ static void no_replica_is_removed_until_a_scrub_decides(void **state KEDGE_UNUSE
 	f.s = store_close(f.s);
 }
 
-static void repairs_are_counted_once(void **state KEDGE_UNUSED)
+static void repairs_are_counted_once(void **)
 {
 	struct store_findings f = {0};
 
@@ -59,7 +59,7 @@ static void repairs_are_counted_once(void **state KEDGE_UNUSED)
 }
 
 /* The numbers are defined in many headers. */
-static void no_two_commands_share_a_number(void **state KEDGE_UNUSED)
+static void no_two_commands_share_a_number(void **)
 {
 	for (size_t i = 0; store_command_type(i); i++)
 		for (size_t k = 0; k < i; k++)

@@ -22,12 +22,12 @@ static void run_seeds(void)
 	buf_free(&input);
 }
 
-static void generated_entries_leave_a_readable_state(void **state KEDGE_UNUSED)
+static void generated_entries_leave_a_readable_state(void **)
 {
 	run_seeds();
 }
 
-static void a_narrow_reader_is_caught(void **state KEDGE_UNUSED)
+static void a_narrow_reader_is_caught(void **)
 {
 	static const char *const tables[] = {"vms", "placements", "volumes", "replicas", "jobs", "alerts", "resources"};
 

@@ -86,19 +86,19 @@ static void create(uint32_t level)
 	assert_int_equal(change(ADD, 3), 0);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	create(FEATURE_KEPT_REPLICAS);
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void unreachable_replica_is_kept_until_released(void **state KEDGE_UNUSED)
+static void unreachable_replica_is_kept_until_released(void **)
 {
 	const struct command_volume_report release = {.id = ID, .node = 3, .incarnation = 7, .releases_kept = true};
 
@@ -112,7 +112,7 @@ static void unreachable_replica_is_kept_until_released(void **state KEDGE_UNUSED
 	assert_string_equal(states(), "SSO");
 }
 
-static void failover_and_a_later_power_cut_keep_nothing(void **state KEDGE_UNUSED)
+static void failover_and_a_later_power_cut_keep_nothing(void **)
 {
 	take_over(VOLUME_TAKEOVER, 2);
 	assert_string_equal(states(), "OSS");
@@ -122,7 +122,7 @@ static void failover_and_a_later_power_cut_keep_nothing(void **state KEDGE_UNUSE
 	assert_string_equal(states(), "OSS");
 }
 
-static void replica_removed_after_the_snapshot_is_kept(void **state KEDGE_UNUSED)
+static void replica_removed_after_the_snapshot_is_kept(void **)
 {
 	assert_int_equal(change(REMOVE, 3), 0);
 	assert_int_equal(change(REMOVE, 2), 0);
@@ -131,7 +131,7 @@ static void replica_removed_after_the_snapshot_is_kept(void **state KEDGE_UNUSED
 	assert_string_equal(states(), "SKO");
 }
 
-static void replica_that_reports_a_later_epoch_is_kept(void **state KEDGE_UNUSED)
+static void replica_that_reports_a_later_epoch_is_kept(void **)
 {
 	reboot(1, 1, 2);
 	reboot(2, 2, 3);
@@ -140,7 +140,7 @@ static void replica_that_reports_a_later_epoch_is_kept(void **state KEDGE_UNUSED
 	assert_string_equal(states(), "SSK");
 }
 
-static void only_the_last_orderly_shutdown_is_proof(void **state KEDGE_UNUSED)
+static void only_the_last_orderly_shutdown_is_proof(void **)
 {
 	static const struct {
 		struct engine_found found;
@@ -161,7 +161,7 @@ static void only_the_last_orderly_shutdown_is_proof(void **state KEDGE_UNUSED)
 	}
 }
 
-static void force_keeps_a_replica_that_was_in_sync_longer(void **state KEDGE_UNUSED)
+static void force_keeps_a_replica_that_was_in_sync_longer(void **)
 {
 	for (uint32_t forced = 2; forced <= 3; forced++) {
 		create(FEATURE_KEPT_REPLICAS);
@@ -172,7 +172,7 @@ static void force_keeps_a_replica_that_was_in_sync_longer(void **state KEDGE_UNU
 	}
 }
 
-static void previous_level_is_unchanged(void **state KEDGE_UNUSED)
+static void previous_level_is_unchanged(void **)
 {
 	create(FEATURE_KEPT_REPLICAS - 1);
 	reboot(1, 3, 3);

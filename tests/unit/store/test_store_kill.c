@@ -63,7 +63,7 @@ static bool is_kept(void)
 	return kept;
 }
 
-static void the_state_survives_a_kill_before_any_mark(void **state KEDGE_UNUSED)
+static void the_state_survives_a_kill_before_any_mark(void **)
 {
 	unsigned n = 0;
 	int status;
@@ -94,7 +94,7 @@ static void shell(const char *script)
 	assert_int_equal(system(command), 0);
 }
 
-static void a_copy_after_such_a_kill_is_noticed(void **state KEDGE_UNUSED)
+static void a_copy_after_such_a_kill_is_noticed(void **)
 {
 	live();
 	store_announce(path, false);
@@ -106,7 +106,7 @@ static void a_copy_after_such_a_kill_is_noticed(void **state KEDGE_UNUSED)
 	assert_false(is_kept());
 }
 
-static void a_log_that_is_cut_before_its_checkpoint_is_noticed(void **state KEDGE_UNUSED)
+static void a_log_that_is_cut_before_its_checkpoint_is_noticed(void **)
 {
 	pid_t child = fork();
 	int status;
@@ -124,7 +124,7 @@ static void a_log_that_is_cut_before_its_checkpoint_is_noticed(void **state KEDG
 	assert_false(is_kept());
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	(void)snprintf(dir, sizeof dir, "/tmp/kt-kill-XXXXXX");
 	assert_non_null(mkdtemp(dir));
@@ -132,7 +132,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	shell("rm -f state.db*");
 	return rmdir(dir);

@@ -34,7 +34,7 @@ static void open_at(uint32_t level)
 		assert_int_equal(APPLY(level, next), 0);
 }
 
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	open_at(FEATURE_PROJECTS);
 	assert_int_equal(
@@ -43,7 +43,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
@@ -95,7 +95,7 @@ static void run_and_shrink(void)
 	assert_int_equal(put('a', 1, 1), 0);
 }
 
-static void a_guest_counts_until_it_restarts(void **state KEDGE_UNUSED)
+static void a_guest_counts_until_it_restarts(void **)
 {
 	run_and_shrink();
 	assert_int_equal(put('b', 1, 1), PROTO_E_TOO_MANY);
@@ -110,7 +110,7 @@ static void a_guest_counts_until_it_restarts(void **state KEDGE_UNUSED)
 	assert_int_equal(put('b', 3, 3), 0);
 }
 
-static void each_size_counts_separately(void **state KEDGE_UNUSED)
+static void each_size_counts_separately(void **)
 {
 	assert_int_equal(put('a', 4, 4), 0);
 	assert_int_equal(put('a', 3, 1), 0); /* it has no guest */
@@ -121,7 +121,7 @@ static void each_size_counts_separately(void **state KEDGE_UNUSED)
 	assert_int_equal(row().excess_memory_bytes, 0);
 }
 
-static void a_guest_keeps_its_size_when_it_migrates(void **state KEDGE_UNUSED)
+static void a_guest_keeps_its_size_when_it_migrates(void **)
 {
 	run_and_shrink();
 	assert_int_equal(APPLY(migration_begin, .vm = "a", .gen = row().gen, .target = 2), 0);
@@ -132,7 +132,7 @@ static void a_guest_keeps_its_size_when_it_migrates(void **state KEDGE_UNUSED)
 	assert_int_equal(used(0, QUOTA_VCPUS), 4);
 }
 
-static void a_guest_counts_in_its_new_project_and_until_it_is_deleted(void **state KEDGE_UNUSED)
+static void a_guest_counts_in_its_new_project_and_until_it_is_deleted(void **)
 {
 	run_and_shrink();
 	assert_int_equal(APPLY(resource_put, .key = {PROJECT_KIND, "shop"}, .project = PROJECT_DEFAULT, .spec = QUOTA),
@@ -146,7 +146,7 @@ static void a_guest_counts_in_its_new_project_and_until_it_is_deleted(void **sta
 	assert_int_equal(used(0, QUOTA_VCPUS) + used(1, QUOTA_VCPUS), 1);
 }
 
-static void a_project_above_its_quota_fails_over(void **state KEDGE_UNUSED)
+static void a_project_above_its_quota_fails_over(void **)
 {
 	run_and_shrink();
 	assert_int_equal(APPLY(resource_put, .key = {PROJECT_KIND, PROJECT_DEFAULT}, .project = PROJECT_DEFAULT,
@@ -156,14 +156,14 @@ static void a_project_above_its_quota_fails_over(void **state KEDGE_UNUSED)
 	assert_int_equal(used(0, QUOTA_MEMORY), MIB);
 }
 
-static void released_levels_record_no_guest_size(void **state KEDGE_UNUSED)
+static void released_levels_record_no_guest_size(void **)
 {
 	open_at(FEATURE_PROJECTS - 1);
 	run_and_shrink();
 	assert_int_equal(row().excess_vcpus, 0);
 }
 
-static void a_standby_exceeds_a_quota_only_on_request(void **state KEDGE_UNUSED)
+static void a_standby_exceeds_a_quota_only_on_request(void **)
 {
 	const struct body update[] = {VOLUME(2 * MIB), BODY(site_put, .row = {.vm = "a"})};
 
@@ -197,7 +197,7 @@ static int dry_run(const struct body *bodies, uint32_t n)
 	return r.code;
 }
 
-static void a_dry_run_reports_quotas_and_changes_nothing(void **state KEDGE_UNUSED)
+static void a_dry_run_reports_quotas_and_changes_nothing(void **)
 {
 	const struct command_vm_put fits = definition('a', 4, 4), more = definition('b', 1, 1);
 	const struct body bodies[] = {{&command_vm_put_type, &fits},

@@ -48,7 +48,7 @@ static struct store_volume row(void)
 }
 
 /* Nodes 1 to 3, a volume that is in sync on 1 (primary) and 2. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	struct command_genesis g = {.cluster = "c1", .name = "kedge"};
 	struct command_volume_create c = {.id = ID, .name = "disk", .size = 1 << 20, .replicas = 2, .nodes = {1, 2}};
@@ -66,7 +66,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
@@ -80,7 +80,7 @@ static int remove_node(const char *name)
 	return apply(&f, &command_node_remove_type, &c);
 }
 
-static void its_replica_leaves_at_once(void **state KEDGE_UNUSED)
+static void its_replica_leaves_at_once(void **)
 {
 	struct store_node room;
 	struct store_volume v;
@@ -96,7 +96,7 @@ static void its_replica_leaves_at_once(void **state KEDGE_UNUSED)
 	assert_true(store_node(f.s, 4, &room));
 }
 
-static void out_of_sync_changes_no_epoch(void **state KEDGE_UNUSED)
+static void out_of_sync_changes_no_epoch(void **)
 {
 	struct command_volume_change out = {.id = ID, .from = 1, .epoch = 2, .node = 2};
 
@@ -107,7 +107,7 @@ static void out_of_sync_changes_no_epoch(void **state KEDGE_UNUSED)
 }
 
 /* The primary lost power: what the other one has is nowhere else. And who leads stays. */
-static void what_only_it_has_keeps_it(void **state KEDGE_UNUSED)
+static void what_only_it_has_keeps_it(void **)
 {
 	assert_int_equal(remove_node("n1"), PROTO_E_CONFLICT); /* it leads */
 	report(1, RA, 12);
@@ -119,7 +119,7 @@ static void what_only_it_has_keeps_it(void **state KEDGE_UNUSED)
 	assert_int_equal(row().n_members, 1);
 }
 
-static void a_deleted_volume_waits_for_it_no_more(void **state KEDGE_UNUSED)
+static void a_deleted_volume_waits_for_it_no_more(void **)
 {
 	struct command_volume_delete c = {.name = "disk"};
 	struct command_volume_erased erased = {.id = ID, .node = 1};
@@ -132,7 +132,7 @@ static void a_deleted_volume_waits_for_it_no_more(void **state KEDGE_UNUSED)
 	assert_false(store_volume_by_id(f.s, ID, &v));
 }
 
-static void a_vm_on_it_keeps_it(void **state KEDGE_UNUSED)
+static void a_vm_on_it_keeps_it(void **)
 {
 	struct command_vm_put vm = {.name = "a",
 				    .vcpus = 1,
@@ -153,7 +153,7 @@ static void a_vm_on_it_keeps_it(void **state KEDGE_UNUSED)
 	assert_int_equal(remove_node("n3"), 0);
 }
 
-static void what_it_held_is_forgotten(void **state KEDGE_UNUSED)
+static void what_it_held_is_forgotten(void **)
 {
 	struct command_image_add c = {
 		.name = "i", .digest = DIGEST, .bytes = 1, .size = 1, .format = "raw", .copies = 2, .node = 3};
@@ -175,7 +175,7 @@ static void recover(uint64_t survivors, node_id_t founder)
 }
 
 /* The lost entries may have had later epochs, and further nodes. */
-static void recovery_moves_the_primary_and_leaps(void **state KEDGE_UNUSED)
+static void recovery_moves_the_primary_and_leaps(void **)
 {
 	struct store_cluster cluster;
 	struct store_volume v;
@@ -190,7 +190,7 @@ static void recovery_moves_the_primary_and_leaps(void **state KEDGE_UNUSED)
 		    !store_node_is_member(f.s, 2 + NODES_MAX));
 }
 
-static void recovery_compares_surviving_replicas_in_full(void **state KEDGE_UNUSED)
+static void recovery_compares_surviving_replicas_in_full(void **)
 {
 	struct store_volume v;
 
@@ -200,7 +200,7 @@ static void recovery_compares_surviving_replicas_in_full(void **state KEDGE_UNUS
 	assert_true(store_volume_on(&v, 1)->in_sync && !store_volume_on(&v, 2)->in_sync);
 }
 
-static void recovery_prefers_a_replica_that_was_not_rolled_back(void **state KEDGE_UNUSED)
+static void recovery_prefers_a_replica_that_was_not_rolled_back(void **)
 {
 	struct command_recover c = {.survivors = node_set_of(1) | node_set_of(2),
 				    .server = server_next(2, 99),
@@ -213,7 +213,7 @@ static void recovery_prefers_a_replica_that_was_not_rolled_back(void **state KED
 	assert_true(store_volume_on(&v, 2)->in_sync && !store_volume_on(&v, 1)->in_sync);
 }
 
-static void recovery_never_promotes_an_outdated_replica(void **state KEDGE_UNUSED)
+static void recovery_never_promotes_an_outdated_replica(void **)
 {
 	struct command_volume_change out = {.id = ID, .from = 1, .epoch = 2, .node = 2};
 	struct store_volume v;

@@ -26,7 +26,7 @@ static uint64_t revision(const char *kind, const char *name)
 }
 
 /* A VM on a network, defined at level 5 and then migrated. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	f.index = 0;
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
@@ -43,13 +43,13 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void migration_keeps_specs_and_finds_references(void **state KEDGE_UNUSED)
+static void migration_keeps_specs_and_finds_references(void **)
 {
 	char names[2][NAME_BYTES_MAX];
 
@@ -65,7 +65,7 @@ static void migration_keeps_specs_and_finds_references(void **state KEDGE_UNUSED
 	assert_int_equal(store_networks(f.s, names, 2), 0);
 }
 
-static void revisions_follow_the_definition(void **state KEDGE_UNUSED)
+static void revisions_follow_the_definition(void **)
 {
 	uint64_t first = f.index;
 
@@ -81,7 +81,7 @@ static void revisions_follow_the_definition(void **state KEDGE_UNUSED)
 	assert_int_equal(APPLY(resource_expect, {"volume", "refused"}, 0), 0);
 }
 
-static void references_and_owners_must_exist(void **state KEDGE_UNUSED)
+static void references_and_owners_must_exist(void **)
 {
 	const struct command_resource_put secret = {.key = {"secret", "s"}, .project = "shop"};
 	const struct command_resource_put user = {
@@ -99,7 +99,7 @@ static void references_and_owners_must_exist(void **state KEDGE_UNUSED)
 	assert_int_equal(APPLY(vm_delete, "a"), PROTO_E_CONFLICT);
 }
 
-static void limits_hold(void **state KEDGE_UNUSED)
+static void limits_hold(void **)
 {
 	static const uint8_t large[RESOURCE_BYTES_MAX + 1];
 	struct command_resource_put c = {
@@ -129,7 +129,7 @@ static int put_vm_with_spec(unsigned number, size_t bytes)
 	return apply_all(&f, bodies, ARRAY_LEN(bodies));
 }
 
-static void large_specs_share_a_total(void **state KEDGE_UNUSED)
+static void large_specs_share_a_total(void **)
 {
 	const unsigned n = SPEC_BYTES_TOTAL / SPEC_BYTES_MAX_10;
 
@@ -158,7 +158,7 @@ static uint64_t retained_after(unsigned n)
 }
 
 /* Older releases apply the same entries until the level rises. */
-static void higher_limits_wait_for_the_level(void **state KEDGE_UNUSED)
+static void higher_limits_wait_for_the_level(void **)
 {
 	struct command_spec network = {.kind = "network", .spec = BIN("\x80")};
 
@@ -185,7 +185,7 @@ static uint64_t hash_with(struct message_bin spec, struct message_bin secret)
 	return store_hash(f.s);
 }
 
-static void the_public_hash_covers_specs_but_not_secrets(void **state KEDGE_UNUSED)
+static void the_public_hash_covers_specs_but_not_secrets(void **)
 {
 	uint64_t hash = hash_with(BIN("a"), BIN("a"));
 
@@ -209,7 +209,7 @@ static void assert_failure_ends_with(const char *id, const char *end)
 	assert_string_equal(last.text + strlen(last.text) - strlen(end), end);
 }
 
-static void events_keep_the_cause_from_their_level_on(void **state KEDGE_UNUSED)
+static void events_keep_the_cause_from_their_level_on(void **)
 {
 	for (uint32_t level = FEATURE_RESOURCES + 1; level < FEATURE_EVENT_CAUSES; level++)
 		assert_int_equal(APPLY(level, level), 0);
@@ -218,7 +218,7 @@ static void events_keep_the_cause_from_their_level_on(void **state KEDGE_UNUSED)
 	assert_failure_ends_with("new", "x: refused");
 }
 
-static void events_name_the_principal_and_project(void **state KEDGE_UNUSED)
+static void events_name_the_principal_and_project(void **)
 {
 	const struct command_resource_delete deletion = {{"secret", "s"}};
 	struct command_principal who = {0};

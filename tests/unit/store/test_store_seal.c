@@ -46,7 +46,7 @@ static void change_second(uint32_t kind, uint32_t epoch)
 }
 
 /* Epoch 2: nodes 1 and 2 are in sync, and each seal has its node's number as its name. */
-static int set_up(void **state KEDGE_UNUSED)
+static int set_up(void **)
 {
 	const struct command_node_add nodes[] = {{.node = 1, .name = "n1", .address = "127.0.0.1:1"},
 						 {.node = 2, .name = "n2", .address = "127.0.0.2:1"}};
@@ -70,13 +70,13 @@ static int set_up(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	f.s = store_close(f.s);
 	return 0;
 }
 
-static void copies_go_on_when_all_in_sync_are_copies(void **state KEDGE_UNUSED)
+static void copies_go_on_when_all_in_sync_are_copies(void **)
 {
 	assert_int_equal(copied(1, 2), 0);
 	assert_int_equal(state_of(1), ENGINE_SEAL_COPIED);
@@ -86,7 +86,7 @@ static void copies_go_on_when_all_in_sync_are_copies(void **state KEDGE_UNUSED)
 	assert_int_equal(state_of(2), ENGINE_SEAL_ACCEPTED);
 }
 
-static void an_older_copy_does_not_go_on_beside_a_newer_one(void **state KEDGE_UNUSED)
+static void an_older_copy_does_not_go_on_beside_a_newer_one(void **)
 {
 	assert_int_equal(copied(1, 1), 0);
 	assert_int_equal(copied(2, 2), 0);
@@ -94,7 +94,7 @@ static void an_older_copy_does_not_go_on_beside_a_newer_one(void **state KEDGE_U
 	assert_int_equal(state_of(2), ENGINE_SEAL_ACCEPTED);
 }
 
-static void a_later_opening_voids_a_copy(void **state KEDGE_UNUSED)
+static void a_later_opening_voids_a_copy(void **)
 {
 	assert_int_equal(seal(1, 1, 9, ENGINE_SEAL_WHOLE), 0);
 	assert_int_equal(seal(1, 0, 1, ENGINE_SEAL_WHOLE), PROTO_E_CONFLICT); /* the first one, late */
@@ -102,14 +102,14 @@ static void a_later_opening_voids_a_copy(void **state KEDGE_UNUSED)
 	assert_int_equal(copied(1, 2), PROTO_E_CONFLICT);
 }
 
-static void a_broken_seal_stays_broken(void **state KEDGE_UNUSED)
+static void a_broken_seal_stays_broken(void **)
 {
 	assert_int_equal(seal(1, 1, 1, ENGINE_SEAL_BROKEN), 0);
 	assert_int_equal(seal(1, 1, 1, ENGINE_SEAL_WHOLE), PROTO_E_CONFLICT);
 	assert_int_equal(copied(1, 2), PROTO_E_CONFLICT);
 }
 
-static void a_replica_that_was_stale_before_is_not_waited_for(void **state KEDGE_UNUSED)
+static void a_replica_that_was_stale_before_is_not_waited_for(void **)
 {
 	change_second(REMOVE, 2);
 	assert_int_equal(copied(1, 3), 0);
@@ -117,7 +117,7 @@ static void a_replica_that_was_stale_before_is_not_waited_for(void **state KEDGE
 }
 
 /* Node 2 was chosen, and lost power before it led. */
-static void a_takeover_does_not_hide_the_original(void **state KEDGE_UNUSED)
+static void a_takeover_does_not_hide_the_original(void **)
 {
 	const struct command_volume_takeover c = {.id = ID, .epoch = 2, .node = 2};
 

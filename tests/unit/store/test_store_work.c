@@ -26,21 +26,21 @@ static uint64_t instructions;
 
 void __wrap_consensus_view(struct consensus *c, struct consensus_view *ret);
 
-void __wrap_consensus_view(struct consensus *c KEDGE_UNUSED, struct consensus_view *ret)
+void __wrap_consensus_view(struct consensus *, struct consensus_view *ret)
 {
 	*ret = (struct consensus_view){.term = 1, .applied = f.index};
 }
 
-static usec_t now_cb(void *ctx KEDGE_UNUSED)
+static usec_t now_cb(void *)
 {
 	return USEC_PER_SEC;
 }
 
-static void kick_cb(void *ctx KEDGE_UNUSED)
+static void kick_cb(void *)
 {
 }
 
-static int count_cb(void *ctx KEDGE_UNUSED)
+static int count_cb(void *)
 {
 	instructions++;
 	return 0;
@@ -71,7 +71,7 @@ static void open_node(void)
 	sqlite3_progress_handler(f.s->q.db, 1, count_cb, NULL);
 }
 
-static int tear_down(void **state KEDGE_UNUSED)
+static int tear_down(void **)
 {
 	node = node_free(node);
 	f = (struct fixture){.s = store_close(f.s)};
@@ -131,7 +131,7 @@ static uint64_t cost_of_an_edit_with_projects(void)
 	return cost;
 }
 
-static void other_vms_add_no_cost(void **state KEDGE_UNUSED)
+static void other_vms_add_no_cost(void **)
 {
 	uint64_t life, edit;
 
@@ -147,7 +147,7 @@ static void other_vms_add_no_cost(void **state KEDGE_UNUSED)
 	assert_in_range(cost_of_an_edit_with_projects(), 100, edit + 500);
 }
 
-static void a_vm_stamp_follows_the_vm_and_its_disks(void **state KEDGE_UNUSED)
+static void a_vm_stamp_follows_the_vm_and_its_disks(void **)
 {
 	uint64_t stamp;
 
@@ -164,7 +164,7 @@ static void a_vm_stamp_follows_the_vm_and_its_disks(void **state KEDGE_UNUSED)
 	assert_true(store_vm_stamp(f.s, "vm1") > stamp);
 }
 
-static void a_refused_entry_leaves_no_cached_node(void **state KEDGE_UNUSED)
+static void a_refused_entry_leaves_no_cached_node(void **)
 {
 	const struct body bodies[] = {
 		BODY(node_add, .node = 2, .name = "n2", .address = "a2", .role = "node", .token = "t"),
@@ -243,7 +243,7 @@ static void compare_lists(void)
 	}
 }
 
-static void shortcuts_change_no_result(void **state KEDGE_UNUSED)
+static void shortcuts_change_no_result(void **)
 {
 	unsigned denied = 0, over_quota = 0;
 
@@ -267,7 +267,7 @@ static void shortcuts_change_no_result(void **state KEDGE_UNUSED)
 }
 
 /* Each entry comes twice, as after a retry. */
-static void a_stream_of_changes_shares_commits(void **state KEDGE_UNUSED)
+static void a_stream_of_changes_shares_commits(void **)
 {
 	unsigned commits = 0, first_delayed = 0;
 	usec_t now = 0;

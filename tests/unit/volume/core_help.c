@@ -9,17 +9,17 @@
 
 #include <cmocka.h>
 
-static void fx_state(void *ctx, const struct volume_state *s KEDGE_UNUSED, uint64_t seq)
+static void fx_state(void *ctx, const struct volume_state *, uint64_t seq)
 {
 	((struct fixture *)ctx)->state_seq = seq;
 }
 
-static void fx_intents(void *ctx, const uint8_t *bits KEDGE_UNUSED)
+static void fx_intents(void *ctx, const uint8_t *)
 {
 	((struct fixture *)ctx)->intents = true;
 }
 
-static void fx_map(void *ctx, uint32_t extent, const struct volume_ballot *stamps KEDGE_UNUSED)
+static void fx_map(void *ctx, uint32_t extent, const struct volume_ballot *)
 {
 	struct fixture *f = ctx;
 
@@ -35,7 +35,7 @@ static void fx_io(void *ctx, struct volume_io *io)
 	f->ios[f->n_ios++] = io;
 }
 
-static void fx_send(void *ctx, node_id_t node KEDGE_UNUSED, const struct volume_frame *frame)
+static void fx_send(void *ctx, node_id_t, const struct volume_frame *frame)
 {
 	struct fixture *f = ctx;
 
@@ -43,26 +43,26 @@ static void fx_send(void *ctx, node_id_t node KEDGE_UNUSED, const struct volume_
 	f->n_sent++;
 }
 
-static void fx_unlink(void *ctx, node_id_t node KEDGE_UNUSED)
+static void fx_unlink(void *ctx, node_id_t)
 {
 	((struct fixture *)ctx)->n_unlinked++;
 }
 
-static void fx_propose(void *ctx KEDGE_UNUSED, const struct volume_change *change KEDGE_UNUSED)
+static void fx_propose(void *, const struct volume_change *)
 {
 }
 
-static void fx_none(void *ctx KEDGE_UNUSED)
+static void fx_none(void *)
 {
 }
 
-static void fx_reply(void *ctx, struct volume_request *r KEDGE_UNUSED, int rc)
+static void fx_reply(void *ctx, struct volume_request *, int rc)
 {
 	((struct fixture *)ctx)->n_replies++;
 	((struct fixture *)ctx)->rc = rc;
 }
 
-static void fx_drop(void *ctx, struct volume_request *r KEDGE_UNUSED)
+static void fx_drop(void *ctx, struct volume_request *)
 {
 	((struct fixture *)ctx)->n_dropped++;
 }
@@ -72,23 +72,22 @@ static void fx_broken(void *ctx, int rc)
 	((struct fixture *)ctx)->rc = rc;
 }
 
-static void *fx_buffer(void *ctx KEDGE_UNUSED, uint64_t length)
+static void *fx_buffer(void *, uint64_t length)
 {
 	return malloc(length);
 }
 
-static void fx_buffer_free(void *ctx KEDGE_UNUSED, void *p, uint64_t length KEDGE_UNUSED)
+static void fx_buffer_free(void *, void *p, uint64_t)
 {
 	free(p);
 }
 
-static void fx_free(void *ctx KEDGE_UNUSED, void *p)
+static void fx_free(void *, void *p)
 {
 	free(p);
 }
 
-static bool fx_is_zero(void *ctx KEDGE_UNUSED, const void *data KEDGE_UNUSED, uint64_t at KEDGE_UNUSED,
-		       uint64_t length KEDGE_UNUSED)
+static bool fx_is_zero(void *, const void *, uint64_t, uint64_t)
 {
 	return false;
 }

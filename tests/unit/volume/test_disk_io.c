@@ -22,14 +22,14 @@ static char data[VOLUME_SECTOR_BYTES];
 static struct volume_io flush = {.kind = VOLUME_IO_SYNC};
 
 /* In the place of the C library's. */
-int sync_file_range(int fd KEDGE_UNUSED, off_t at KEDGE_UNUSED, off_t n KEDGE_UNUSED, unsigned flags KEDGE_UNUSED)
+int sync_file_range(int, off_t, off_t, unsigned)
 {
 	calls++;
 	errno = EIO;
 	return -1;
 }
 
-static void synced(void *ctx KEDGE_UNUSED, struct volume_io *io, int rc)
+static void synced(void *, struct volume_io *io, int rc)
 {
 	if (syncs++ == 0) {
 		first_rc = rc;
@@ -41,13 +41,13 @@ static void synced(void *ctx KEDGE_UNUSED, struct volume_io *io, int rc)
 }
 
 /* As a flush that is expected: it begins in the turn of the write. */
-static void written(void *ctx KEDGE_UNUSED, struct volume_io *io KEDGE_UNUSED, int rc)
+static void written(void *, struct volume_io *, int rc)
 {
 	assert_int_equal(rc, 0);
 	disk_io_begin(disk, file, false, &flush, synced, NULL);
 }
 
-static void closed(void *ctx KEDGE_UNUSED)
+static void closed(void *)
 {
 }
 
@@ -70,7 +70,7 @@ static void end(uv_loop_t *loop)
 	(void)close(file);
 }
 
-static void one_sync_tells_what_failed_on_its_way(void **state KEDGE_UNUSED)
+static void one_sync_tells_what_failed_on_its_way(void **)
 {
 	struct volume_io w = {.kind = VOLUME_IO_WRITE, .hurries = true, .data = data, .length = sizeof data};
 	uv_loop_t loop;
@@ -86,12 +86,12 @@ static void one_sync_tells_what_failed_on_its_way(void **state KEDGE_UNUSED)
 	end(&loop);
 }
 
-static void copied(void *ctx, struct volume_io *io KEDGE_UNUSED, int rc)
+static void copied(void *ctx, struct volume_io *, int rc)
 {
 	*(int *)ctx = rc;
 }
 
-static void a_copy_tells_what_failed_on_its_way(void **state KEDGE_UNUSED)
+static void a_copy_tells_what_failed_on_its_way(void **)
 {
 	struct volume_io w = {.kind = VOLUME_IO_WRITE, .is_copy = true, .data = data, .length = sizeof data};
 	uv_loop_t loop;
@@ -133,7 +133,7 @@ static size_t check_hash(uint64_t offset, uint64_t length)
 	return hashed_bytes;
 }
 
-static void holes_of_one_length_are_hashed_once(void **state KEDGE_UNUSED)
+static void holes_of_one_length_are_hashed_once(void **)
 {
 	const uint64_t block = VOLUME_BLOCK_BYTES, run = VOLUME_COPY_BYTES;
 	uv_loop_t loop;

@@ -29,7 +29,7 @@ static bool commit_for(struct pace_disk *d, unsigned periods, usec_t time)
 	return flush_for(d, periods, (struct pace_flush){time, 1, 16384, 1}, 100, 0);
 }
 
-static void a_disk_is_compared_with_its_past(void **state KEDGE_UNUSED)
+static void a_disk_is_compared_with_its_past(void **)
 {
 	for (usec_t slow = 50 * MS; slow <= 2000 * MS; slow += 50 * MS) {
 		struct pace_disk d = {0};
@@ -43,13 +43,13 @@ static void a_disk_is_compared_with_its_past(void **state KEDGE_UNUSED)
 	}
 }
 
-static void only_a_very_slow_disk_needs_no_past(void **state KEDGE_UNUSED)
+static void only_a_very_slow_disk_needs_no_past(void **)
 {
 	assert_false(commit_for(&(struct pace_disk){0}, 60 * MINUTE, 60 * MS));
 	assert_true(commit_for(&(struct pace_disk){0}, MINUTE, 400 * MS));
 }
 
-static void work_is_not_slowness(void **state KEDGE_UNUSED)
+static void work_is_not_slowness(void **)
 {
 	struct pace_disk d = {0};
 
@@ -62,7 +62,7 @@ static void work_is_not_slowness(void **state KEDGE_UNUSED)
 	assert_false(flush_for(&d, MINUTE, (struct pace_flush){300 * MS, 1, 16384, 1}, 10, 0)); /* nobody waits long */
 }
 
-static void a_verdict_without_evidence_ends(void **state KEDGE_UNUSED)
+static void a_verdict_without_evidence_ends(void **)
 {
 	struct pace_disk d = {0};
 
@@ -81,7 +81,7 @@ static bool send_for(struct pace_link *l, unsigned periods, uint64_t rate, unsig
 	return l->verdict.is_slow;
 }
 
-static void a_link_is_compared_with_its_best(void **state KEDGE_UNUSED)
+static void a_link_is_compared_with_its_best(void **)
 {
 	struct pace_link l = {0};
 

@@ -21,7 +21,7 @@ static size_t queued;
 static usec_t now;
 static bool is_connected;
 
-static void send_cb(void *ctx KEDGE_UNUSED, node_id_t to, const struct volume_frame *frame)
+static void send_cb(void *, node_id_t to, const struct volume_frame *frame)
 {
 	assert_true(queued < ARRAY_LEN(queue));
 	queue[queued].to = to;
@@ -64,7 +64,7 @@ static bool requests(enum volume_change_kind kind)
 	return nodes[1].c->asking && nodes[1].c->asked.kind == kind;
 }
 
-static int connect_both(void **state KEDGE_UNUSED)
+static int connect_both(void **)
 {
 	now = USEC_PER_SEC;
 	is_connected = true;
@@ -80,14 +80,14 @@ static int connect_both(void **state KEDGE_UNUSED)
 	return 0;
 }
 
-static int free_both(void **state KEDGE_UNUSED)
+static int free_both(void **)
 {
 	for (node_id_t n = 1; n <= 2; n++)
 		nodes[n].c = volume_core_free(nodes[n].c);
 	return 0;
 }
 
-static void slow_replica_stays_in_sync(void **state KEDGE_UNUSED)
+static void slow_replica_stays_in_sync(void **)
 {
 	uint32_t epoch = 1;
 
@@ -100,21 +100,21 @@ static void slow_replica_stays_in_sync(void **state KEDGE_UNUSED)
 	}
 }
 
-static void slow_replica_joins(void **state KEDGE_UNUSED)
+static void slow_replica_joins(void **)
 {
 	new_epoch(2, (struct volume_member){.node = 2, .reported = 77});
 	run(2 * USEC_PER_SEC, USEC_PER_SEC);
 	assert_true(requests(VOLUME_ADD));
 }
 
-static void hung_disk_is_removed(void **state KEDGE_UNUSED)
+static void hung_disk_is_removed(void **)
 {
 	new_epoch(2, in_sync);
 	run(REPLICA_SLOW + REPLICA_PING, NEVER);
 	assert_true(requests(VOLUME_REMOVE));
 }
 
-static void unreachable_replica_gets_no_extra_time(void **state KEDGE_UNUSED)
+static void unreachable_replica_gets_no_extra_time(void **)
 {
 	is_connected = false;
 	new_epoch(2, in_sync);
@@ -122,7 +122,7 @@ static void unreachable_replica_gets_no_extra_time(void **state KEDGE_UNUSED)
 	assert_true(requests(VOLUME_REMOVE));
 }
 
-static void replica_that_dies_during_the_handshake_is_removed(void **state KEDGE_UNUSED)
+static void replica_that_dies_during_the_handshake_is_removed(void **)
 {
 	new_epoch(2, in_sync);
 	run(USEC_PER_SEC, NEVER);
@@ -132,14 +132,14 @@ static void replica_that_dies_during_the_handshake_is_removed(void **state KEDGE
 	assert_true(requests(VOLUME_REMOVE));
 }
 
-static void rejected_welcome_still_times_out(void **state KEDGE_UNUSED)
+static void rejected_welcome_still_times_out(void **)
 {
 	new_epoch(2, (struct volume_member){.node = 2, .reported = 77, .replica = {9}});
 	run(REPLICA_LOST + REPLICA_PING, 0);
 	assert_int_equal(nodes[1].n_unlinked, 1);
 }
 
-static void mark_keeps_a_slow_replica_in_sync(void **state KEDGE_UNUSED)
+static void mark_keeps_a_slow_replica_in_sync(void **)
 {
 	assert_int_equal(volume_core_mark(nodes[1].c).minor, 1);
 	assert_int_equal(volume_core_may_mark(nodes[1].c), -EAGAIN);
@@ -148,7 +148,7 @@ static void mark_keeps_a_slow_replica_in_sync(void **state KEDGE_UNUSED)
 	assert_int_equal(nodes[2].c->state.active.minor, 1);
 }
 
-static void mark_does_not_restart_a_join(void **state KEDGE_UNUSED)
+static void mark_does_not_restart_a_join(void **)
 {
 	new_epoch(2, (struct volume_member){.node = 2, .reported = 77});
 	while (nodes[1].c->join == JOIN_NONE)
@@ -160,7 +160,7 @@ static void mark_does_not_restart_a_join(void **state KEDGE_UNUSED)
 	assert_true(requests(VOLUME_ADD));
 }
 
-static void mark_waits_for_writes(void **state KEDGE_UNUSED)
+static void mark_waits_for_writes(void **)
 {
 	struct volume_request zero = {.kind = VOLUME_ZERO, .length = VOLUME_SECTOR_BYTES, .client = 1};
 
@@ -173,7 +173,7 @@ static void mark_waits_for_writes(void **state KEDGE_UNUSED)
 }
 
 /* V2, V57: node 2 was the primary of epoch 9, and had taken a ballot that node 1 never saw. */
-static void rolled_back_row_reuses_no_ballot(void **state KEDGE_UNUSED)
+static void rolled_back_row_reuses_no_ballot(void **)
 {
 	const struct volume_member out = {.node = 2, .reported = 77};
 	const struct volume_row restored = {.version = 2,

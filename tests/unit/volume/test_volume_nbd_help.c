@@ -45,7 +45,7 @@ static void step_inside(struct engine *e, enum engine_call call)
 	inside(CONTAINER_OF(e, struct fixture, engine));
 }
 
-static int engine_open(void *ctx, const char *name, bool is_asked KEDGE_UNUSED, struct nbd_export *ret)
+static int engine_open(void *ctx, const char *name, bool, struct nbd_export *ret)
 {
 	struct engine *e = ctx;
 
@@ -61,7 +61,7 @@ static int engine_open(void *ctx, const char *name, bool is_asked KEDGE_UNUSED, 
 	return -ENOENT;
 }
 
-static bool engine_may_open(void *ctx KEDGE_UNUSED, const void *volume, int32_t pid, uint32_t uid KEDGE_UNUSED)
+static bool engine_may_open(void *, const void *volume, int32_t pid, uint32_t)
 {
 	return pid > 0 && ((const struct disk *)volume)->shut_out != pid;
 }

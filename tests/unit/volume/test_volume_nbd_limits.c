@@ -33,7 +33,7 @@ static uint64_t now_ms = 1;
 
 uint64_t __wrap_uv_now(const uv_loop_t *loop);
 
-uint64_t __wrap_uv_now(const uv_loop_t *loop KEDGE_UNUSED)
+uint64_t __wrap_uv_now(const uv_loop_t *)
 {
 	return now_ms;
 }

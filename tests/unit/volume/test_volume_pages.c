@@ -24,7 +24,7 @@ static size_t below(size_t n)
 	return (x >> 16) % n;
 }
 
-static void no_two_share_a_byte(void **state KEDGE_UNUSED)
+static void no_two_share_a_byte(void **)
 {
 	static const size_t lengths[] = {1, 4 * KIB, 33 * KIB, 64 * KIB, 100 * KIB, MIB, MIB + 1, 2 * MIB, 3 * MIB};
 	struct piece {
@@ -55,7 +55,7 @@ static void no_two_share_a_byte(void **state KEDGE_UNUSED)
 	pages_put(NULL);
 }
 
-static void a_capacity_is_what_it_takes(void **state KEDGE_UNUSED)
+static void a_capacity_is_what_it_takes(void **)
 {
 	assert_int_equal(pages_capacity(0), 0);
 	assert_int_equal(pages_capacity(1), 4 * KIB);
@@ -78,7 +78,7 @@ static size_t resident(void *p, size_t n)
 	return pages * 4096;
 }
 
-static void what_nobody_needs_goes_back(void **state KEDGE_UNUSED)
+static void what_nobody_needs_goes_back(void **)
 {
 	uint8_t *p[12];
 	size_t kept = 0;
@@ -100,7 +100,7 @@ static void what_nobody_needs_goes_back(void **state KEDGE_UNUSED)
 }
 
 /* There are addresses for 2 GiB. */
-static void beyond_all_addresses_there_is_memory_too(void **state KEDGE_UNUSED)
+static void beyond_all_addresses_there_is_memory_too(void **)
 {
 	static void *p[1100];
 

@@ -43,7 +43,7 @@ static void bytes_of(const struct wire_frame *w, struct buf *ret)
 		buf_append(ret, w->f.data, w->f.length);
 }
 
-static void there_and_back(void **state KEDGE_UNUSED)
+static void there_and_back(void **)
 {
 	for (int kind = VOLUME_F_HELLO; kind <= VOLUME_F_PING; kind++) {
 		struct wire_frame w = frame((enum volume_frame_kind)kind), got;
@@ -67,7 +67,7 @@ static void there_and_back(void **state KEDGE_UNUSED)
 	}
 }
 
-static void cut_anywhere_it_waits(void **state KEDGE_UNUSED)
+static void cut_anywhere_it_waits(void **)
 {
 	struct wire_frame w = frame(VOLUME_F_WRITE), got;
 	struct buf b = {0};
@@ -82,7 +82,7 @@ static void cut_anywhere_it_waits(void **state KEDGE_UNUSED)
 }
 
 /* Long data may be kept apart from its head, as soon as that is whole. */
-static void data_apart_from_its_head(void **state KEDGE_UNUSED)
+static void data_apart_from_its_head(void **)
 {
 	struct wire_frame w = frame(VOLUME_F_WRITE), got;
 	struct buf b = {0};
@@ -101,7 +101,7 @@ static void data_apart_from_its_head(void **state KEDGE_UNUSED)
 	buf_free(&b);
 }
 
-static void data_that_does_not_fit_its_kind_is_refused(void **state KEDGE_UNUSED)
+static void data_that_does_not_fit_its_kind_is_refused(void **)
 {
 	struct wire_frame w = frame(VOLUME_F_FLUSH), got;
 	struct buf b = {0};
@@ -125,7 +125,7 @@ static uint64_t next_random(uint64_t *x)
 	return *x * 2685821657736338717ULL;
 }
 
-static void garbage_is_survived(void **state KEDGE_UNUSED)
+static void garbage_is_survived(void **)
 {
 	uint64_t x = 7;
 

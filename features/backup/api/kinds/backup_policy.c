@@ -5,7 +5,7 @@
 #include "features/backup/kinds/backup_policy.h"
 
 /* Sets the cluster feature level that the policy's window or built-in target requires. It refuses nothing itself. */
-static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+static int validate(struct plan *plan, struct mistake *)
 {
 	if (calendar_window_needs_feature(((const struct backup_policy_spec *)plan->spec)->window)) {
 		plan->level = FEATURE_CALENDAR;

@@ -71,7 +71,7 @@ static int validate(struct plan *plan, struct mistake *m)
 
 /* Warns if a target changes while an instant restore still reads from it. The change is not refused, because it is also
  * the remedy for a target whose storage has moved. */
-static void warn_of_restores(const struct plan *plan, struct change *c KEDGE_UNUSED)
+static void warn_of_restores(const struct plan *plan, struct change *)
 {
 	if (store_target_is_fetched_from(plan->api->store, plan->name))
 		effect_add(plan->places->effects, EFFECT_WARNING, BACKUP_TARGET_KIND, plan->name,

@@ -16,14 +16,14 @@ struct link {
 };
 
 /* Initializes @l with the socket @fd, which it takes over, and the session @keys from kedged's handshake. */
-int link_open(struct link *l, int fd, const struct message_bin *keys, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int link_open(struct link *l, int fd, const struct message_bin *keys, struct err *e);
 /* Sends one frame with @message and @payload, which may be NULL. All errors are -EIO, and leave the link unusable. */
-int link_send(struct link *l, const struct message_type *type, const void *message, const struct buf *payload,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int link_send(struct link *l, const struct message_type *type, const void *message,
+			    const struct buf *payload, struct err *e);
 /* Receives one frame: the message into @ret, and the payload into @ret_payload, whose content is replaced. With
  * @may_idle, waits for the start of the frame as long as the peer is alive. Errors are as for link_send(). */
-int link_receive(struct link *l, bool may_idle, const struct message_type *type, void *ret, struct buf *ret_payload,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int link_receive(struct link *l, bool may_idle, const struct message_type *type, void *ret,
+			       struct buf *ret_payload, struct err *e);
 
 /* ---- copy.c: one copy of the repository, on this node or another ---- */
 
@@ -100,18 +100,18 @@ struct copy {
 /* [main] Initializes @c for the copy @given; needs root. @fd is the socket to the copy's node, which @c takes over, or
  * -1 for a local copy below the directory @root. @reserve is the file with the number of bytes that must stay free. If
  * a local directory cannot be opened, only the later requests fail. */
-int copy_open(struct copy *c, const struct repository_copy *given, int fd, const char *root, int reserve,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copy_open(struct copy *c, const struct repository_copy *given, int fd, const char *root, int reserve,
+			    struct err *e);
 /* [main] Prepares to serve a local copy to another node; needs root. Takes over the socket @fd, receives COPY_OPEN, and
  * opens the requested directory below @root. @reserve is as for copy_open(). */
-int copy_accept(const struct repository_copy *given, int fd, const char *root, int reserve,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copy_accept(const struct repository_copy *given, int fd, const char *root, int reserve,
+			      struct err *e);
 /* [any] Performs the request @call on the local or remote copy @c. @in is the request's payload, and @ret receives the
  * response's payload. Both may be NULL. */
-int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
-	      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
+			    struct err *e);
 /* Checks that the local copy @c may grow by @bytes. -ENOSPC: the space is not free, or is reserved for volumes. */
-int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e);
 /* Runs REPOSITORY_SERVE: answers the requests on the link from copy_accept(), until that link closes. */
 int serve_run(struct repository *r, struct err *e);
 
@@ -120,16 +120,16 @@ int serve_run(struct repository *r, struct err *e);
 /* [main] Opens the older copies of the local copy @c below the directory @root; needs root. */
 void reuse_open(struct copy *c, const char *root);
 /* Performs COPY_LINK or COPY_RESUME. The caller has checked that the current owner sent it. */
-int reuse_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int reuse_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e);
 /* Performs COPY_LIST_LINKED. The list is empty if the node has no such older copy. */
-int reuse_list_linked(struct copy *c, const struct copy_call *call, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int reuse_list_linked(struct copy *c, const struct copy_call *call, struct buf *ret, struct err *e);
 
 /* ---- catch_up.c: the owner's side of B25. Functions are [main]. ---- */
 
 /* Has each new copy link those files of @directory that its node has already. */
-int catch_up_link(struct repository *r, const char *directory, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int catch_up_link(struct repository *r, const char *directory, struct err *e);
 /* Has each new copy continue the transfers that were interrupted on its node. Call this after linking all files. */
-int catch_up_resume(struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int catch_up_resume(struct err *e);
 /* Lets kedged erase the new copies, which have no space to be completed. */
 void catch_up_abandon(void);
 /* Replaces @ret by the files of @directory that need no verification, because discarding the former copies does not
@@ -141,10 +141,10 @@ void catch_up_filter(struct buf *files, const struct buf *others, bool is_in_oth
 /* ---- mirror.c: presents all copies as one target. Functions are [main] unless marked otherwise. ---- */
 
 /* Receives the list of copies from the supervisor, opens them, and makes them the target of @r. Needs root. */
-int copies_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copies_open(struct repository *r, struct err *e);
 /* Sends COPY_OPEN to each copy. For the owner, this fences earlier owners, and then makes the copies equal (B14, steps
  * 1 and 2). Does nothing for other targets than the built-in one. */
-int copies_prepare(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copies_prepare(struct repository *r, struct err *e);
 /* Returns the number of copies, which is 0 for other targets than the built-in one. */
 size_t copies_count(void);
 /* Returns copy number @i. A copy on this node, if there is one, is number 0. */
@@ -154,7 +154,7 @@ struct copy *copies_at(size_t i);
 int mirror_run(struct repository *r, struct err *e);
 /* Authenticates the repository's file `config` in @config with @key. If it is damaged, reads it again from all copies.
  * @key is kept for later checks, and must stay valid. */
-int copies_read_config(const struct key *key, struct buf *config, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copies_read_config(const struct key *key, struct buf *config, struct err *e);
 /* [any] Records that a copy is damaged, which the operation's result reports as `has_damage`. */
 void copies_note_damage(void);
 /* [any] Returns true if copies_note_damage() was called. */
@@ -170,7 +170,7 @@ enum file_health {
 
 /* Reads the file @name in every copy; the owner also repairs it. Returns the enum file_health that the file had before
  * the repair, or a negative error. */
-int copies_check_file(const char *name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copies_check_file(const char *name, struct err *e);
 
 /* ---- scrub.c: verifies the files in all copies (B22). Functions are [main]. ---- */
 
@@ -185,9 +185,9 @@ struct copy_damage {
 
 /* Checks the repository's files, except shadows, in every copy, and adds the findings to @damage. Only the request's
  * `read_percent` of the packs are read. The index must be loaded. */
-int copies_check_files(struct repository *r, struct copy_damage *damage, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copies_check_files(struct repository *r, struct copy_damage *damage, struct err *e);
 /* Like copies_check_files(), but also checks the shadows of all restore points. */
-int copies_check_all(struct repository *r, struct copy_damage *damage, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int copies_check_all(struct repository *r, struct copy_damage *damage, struct err *e);
 /* Runs REPOSITORY_SCRUB: checks every file in every copy, and repairs nothing. -EBADMSG: damage was found. */
 int scrub_run(struct repository *r, struct err *e);
 

@@ -78,7 +78,7 @@ static bool is_committed(const char *name)
 
 /* Writes a file to all copies. If one node has no space for a new file, removes the file from the other nodes.
  * Otherwise the copies could never be made equal again. */
-static int put_file(struct target *t KEDGE_UNUSED, const char *name, const struct buf *content, struct err *e)
+static int put_file(struct target *, const char *name, const struct buf *content, struct err *e)
 {
 	struct copy_call call = call_of(COPY_PUT, name);
 	int rc = call_each(&call, content, e);
@@ -90,7 +90,7 @@ static int put_file(struct target *t KEDGE_UNUSED, const char *name, const struc
 	return rc;
 }
 
-static int remove_file(struct target *t KEDGE_UNUSED, const char *name, struct err *e)
+static int remove_file(struct target *, const char *name, struct err *e)
 {
 	struct copy_call call = call_of(COPY_REMOVE, name);
 
@@ -242,8 +242,7 @@ static int read_failure(const char *name, const struct read_results *r, struct e
 
 /* Reads a file from the first copy that has it intact; the owner also repairs the damaged versions that it has met. If
  * all versions are damaged, returns one of them, so that the caller can salvage its intact parts. */
-static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t offset, size_t length, struct buf *ret,
-		    struct err *e)
+static int get_file(struct target *, const char *name, uint64_t offset, size_t length, struct buf *ret, struct err *e)
 {
 	struct copy_call call = call_of(COPY_GET, name);
 	struct read_results r = {0};
@@ -352,8 +351,7 @@ static void listing_free(struct listing *l)
 	buf_free(&l->all);
 }
 
-static int list_files(struct target *t KEDGE_UNUSED, const char *directory, target_found found, void *ctx,
-		      struct err *e)
+static int list_files(struct target *, const char *directory, target_found found, void *ctx, struct err *e)
 {
 	struct listing l = {0};
 	int rc = directory ? listing_read(directory, &l, e) : 0;

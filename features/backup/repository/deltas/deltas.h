@@ -27,30 +27,30 @@ struct stream {
 };
 
 /* Runs REPOSITORY_DELTAS: performs each step that kedged sends, and answers it. Returns only after an error. */
-int deltas_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int deltas_run(struct repository *r, struct err *e);
 /* Runs REPOSITORY_ANNOUNCE or REPOSITORY_LISTEN: performs each heartbeat step that kedged sends, and answers it.
  * Returns only after an error. */
-int heartbeats_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int heartbeats_run(struct repository *r, struct err *e);
 /* Deletes the deltas of all chains whose number is below the request's `deltas_before`. Errors are ignored, because the
  * next prune tries again. */
 void deltas_collect(struct repository *r);
 
 /* Downloads the object @name into s->sealed, and parses it into s->object. Returns 1 on success, 0 if the object is
  * missing or damaged, or a negative error. */
-int stream_get(struct stream *s, const struct id *name, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_get(struct stream *s, const struct id *name, struct err *e);
 
 /* Uploads the changed sectors of the views in s->disks as the delta @delta, and sets its `bytes` and `parts`. A delta
  * without changes is stored only with @even_empty. */
-int stream_send(struct stream *s, struct repository_delta *delta, bool even_empty, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_send(struct stream *s, struct repository_delta *delta, bool even_empty, struct err *e);
 /* Deletes the oldest remaining delta of the current chain, unless it is newer than @last (D7). Returns 1 if a delta was
  * deleted, 0 if not, or a negative error. */
-int stream_expire(struct stream *s, const struct repository_delta *last, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_expire(struct stream *s, const struct repository_delta *last, struct err *e);
 
 /* Downloads and authenticates the delta with the chain and number in @delta, and a few that follow it (D4). Sets @delta
  * to the last of them, with the sum of their `bytes`. Returns 1 on success, 0 if the first delta is missing, damaged or
  * too large for the free space, or a negative error. */
-int stream_fetch(struct stream *s, struct repository_delta *delta, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_fetch(struct stream *s, struct repository_delta *delta, struct err *e);
 /* Writes the deltas from the last stream_fetch() to s->disks, and flushes the disks. */
-int stream_apply(struct stream *s, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int stream_apply(struct stream *s, struct err *e);
 
 #endif

@@ -31,7 +31,7 @@ struct delta_record {
  * @is_zero. */
 uint8_t *delta_record_add(struct buf *records, uint32_t disk, uint64_t offset, uint32_t length, bool is_zero);
 /* Parses the first record of @rest into @ret, and advances @rest past it. Returns 1, or 0 if @rest is empty. */
-int delta_record_next(struct message_bin *rest, struct delta_record *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int delta_record_next(struct message_bin *rest, struct delta_record *ret);
 
 /* Replaces @ret by the compressed and encrypted object that contains @name, the header @delta and @records. */
 void delta_seal(const struct key *key, struct codec *c, const struct id *name, const struct repository_delta *delta,
@@ -46,9 +46,9 @@ struct delta_object {
 
 /* Decrypts, decompresses and parses the object @sealed into @ret. Also fails if the object was written under another
  * name than @name. */
-int delta_open(const struct key *key, struct codec *c, const struct id *name, const struct buf *sealed,
-	       struct delta_object *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int delta_open(const struct key *key, struct codec *c, const struct id *name, const struct buf *sealed,
+			     struct delta_object *ret);
 /* Parses the decrypted object in ret->plain into the other fields of @ret, with the same checks as delta_open(). */
-int delta_parse(const struct id *name, struct delta_object *ret) KEDGE_MUST_CHECK;
+[[nodiscard]] int delta_parse(const struct id *name, struct delta_object *ret);
 
 #endif

@@ -21,10 +21,10 @@ struct device;
 
 /* Performs a request that only reads shadows. @in is the request's payload, and @ret receives the response's
  * payload. */
-int holder_read(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
-		struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int holder_read(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
+			      struct err *e);
 /* Performs a request that creates or changes a shadow. The caller has checked that the current owner sent it. */
-int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e);
 /* Creates the directory @name for shadows below the directory @at, durably. Returns 0 or a negative errno. */
 int holder_make_directory(int at, const char *name);
 /* Appends the SHA-256 of each block of the @n bytes at @data to @ret. */
@@ -51,24 +51,24 @@ struct shadow_reader {
 
 /* Opens the shadow of the disk @d for reading. -EBADMSG: no copy has the shadow with checksums that match its
  * digest. */
-int shadow_reader_open(struct shadow_reader *s, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_reader_open(struct shadow_reader *s, const struct disk *d, struct err *e);
 /* Like shadow_reader_open(), but also succeeds if no copy's checksums match the digest. For repairs and transfers. */
-int shadow_reader_salvage(struct shadow_reader *s, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_reader_salvage(struct shadow_reader *s, const struct disk *d, struct err *e);
 /* Frees the memory and the cipher of the reader @s. */
 void shadow_reader_close(struct shadow_reader *s);
 /* Returns true if the extent that contains @offset may have data, and false if that extent is all zeroes. */
 bool shadow_reader_has_data(const struct shadow_reader *s, uint64_t offset);
 /* Reads a range within one extent into @ret, without decrypting it. Each sector comes from a copy that has it intact.
  * If no copy matches the digest (s->matching is 0), the data may differ from what the snapshot had. */
-int shadow_fetch(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
-		 struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_fetch(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
+			       struct err *e);
 /* Reads the stored checksums of a range of sectors into @ret. Uses the first copy in the bitmap @copies, which must not
  * be 0. */
-int shadow_fetch_sums(const struct disk *d, unsigned copies, uint64_t offset, uint64_t length, uint32_t *ret,
-		      struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_fetch_sums(const struct disk *d, unsigned copies, uint64_t offset, uint64_t length,
+				    uint32_t *ret, struct err *e);
 /* Reads any range of whole sectors into @ret, and decrypts it if the disk is encrypted. */
-int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
+				     struct err *e);
 
 /* ---- digest.c: the digest of a shadow's checksums (B21) ---- */
 
@@ -77,37 +77,36 @@ int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length
 void shadow_digest_add(uint32_t extent, const void *sums, struct buf *ret);
 /* Rebuilds the checksums of a shadow if no copy matches its digest; only for the owner. Computes checksums from the
  * data of each copy in turn, and stores them in the first copy whose result matches the digest. */
-int shadow_rebuild_sums(const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_rebuild_sums(const struct disk *d, struct err *e);
 /* Computes the digest of the checksums that the copy @c has stored for the shadow of @d. */
-int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct err *e);
 /* Sets the digest of each shadow in @m, the manifest of a new restore point. -ENODATA: the copies disagree about a
  * digest, and the new shadows were deleted. */
-int shadows_compute_digests(struct repository *r, struct manifest *m, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_compute_digests(struct repository *r, struct manifest *m, struct err *e);
 
 /* ---- points.c ---- */
 
 /* Opens the repository and loads its restore points and index, unless it is open already. REPOSITORY_MIRROR needs this,
  * because that operation starts without opening the repository. */
-int shadows_load_points(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_load_points(struct repository *r, struct err *e);
 /* Reads the manifest of the restore point @p into @ret, and keeps only the disks that are stored as shadows. */
-int shadows_read_point(struct repository *r, const struct point *p, struct manifest *ret,
-		       struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_read_point(struct repository *r, const struct point *p, struct manifest *ret, struct err *e);
 /* Creates the directory for shadows in every copy. Fails if a copy's file system has no reflinks. */
-int shadows_prepare(struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_prepare(struct err *e);
 /* Returns a bitmap of the copies that have the shadow of the disk @d in its full size. */
 unsigned shadow_holders(const struct disk *d);
 /* Checks that each shadow of the restore point @p exists, in its full size, in at least one copy. Reads no disk
  * data. */
-int shadows_check(struct repository *r, const struct point *p, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_check(struct repository *r, const struct point *p, struct err *e);
 /* Replaces @ret by an array of struct disk, with the shadows of all restore points, sorted by name. A name begins with
  * the volume's ID, so the shadows of one volume are adjacent. */
-int shadows_of_points(struct repository *r, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_of_points(struct repository *r, struct buf *ret, struct err *e);
 /* Deletes the files of @directory that are not in the sorted listing @kept. Returns the number of deleted files, or a
  * negative error. */
-int shadows_remove_others(struct repository *r, const char *directory, const struct buf *kept,
-			  struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_remove_others(struct repository *r, const char *directory, const struct buf *kept,
+					struct err *e);
 /* Deletes unfinished transfers, and the shadows that no restore point needs. */
-int shadows_collect(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_collect(struct repository *r, struct err *e);
 /* Returns the allocated bytes of the largest shadow of each volume, summed up. Shadows share blocks, so this is a lower
  * bound of the space that they withhold from volumes. Returns 0 after an error. */
 uint64_t shadows_bytes(const struct repository *r);
@@ -115,13 +114,13 @@ uint64_t shadows_bytes(const struct repository *r);
 /* ---- transfer.c ---- */
 
 /* Sends each copy the shadows of restore points that it lacks. */
-int shadows_equalize(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_equalize(struct repository *r, struct err *e);
 
 /* ---- restore.c ---- */
 
 /* Restores the shadow of the disk @d to the device @to, and writes only the blocks that differ. Without @writes, only
  * checks that the whole shadow can be read. */
-int shadow_restore(const struct disk *d, struct device *to, bool writes, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_restore(const struct disk *d, struct device *to, bool writes, struct err *e);
 
 /* ---- verify.c ---- */
 
@@ -141,8 +140,8 @@ void shadow_checker_skip_disk(struct shadow_checker *k, const struct disk *d);
 void shadow_checker_free(struct shadow_checker *k);
 /* Verifies the shadow of the disk @d in every copy: its digest, and the request's `read_percent` of its extents. The
  * owner also repairs the damage. -EBADMSG: part of the shadow is intact in no copy. */
-int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e);
 /* Calls shadow_verify() for each shadow of the restore point @p. */
-int shadows_verify(struct shadow_checker *k, const struct point *p, struct err *e) KEDGE_MUST_CHECK;
+[[nodiscard]] int shadows_verify(struct shadow_checker *k, const struct point *p, struct err *e);
 
 #endif

@@ -33,7 +33,7 @@ static void pack_site(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
-static void pack_link(struct api *api, const char *name KEDGE_UNUSED, struct pack *p)
+static void pack_link(struct api *api, const char *, struct pack *p)
 {
 	struct fleet_summary s =
 		fleet_state(api)->fleet ? fleet_state(api)->fleet->site.summary : (struct fleet_summary){0};
@@ -44,7 +44,7 @@ static void pack_link(struct api *api, const char *name KEDGE_UNUSED, struct pac
 	pack_end(p);
 }
 
-static void judge_link(struct api *api, const char *name KEDGE_UNUSED, struct readiness *r)
+static void judge_link(struct api *api, const char *, struct readiness *r)
 {
 	const struct fleet *f = fleet_state(api)->fleet;
 
@@ -68,8 +68,7 @@ static uint64_t number_in(const struct msgpack_object *status, const char *key)
 	return number;
 }
 
-static void note_cb(void *found, const struct resource_key *key KEDGE_UNUSED,
-		    const struct store_resource *row KEDGE_UNUSED, struct message_bin spec KEDGE_UNUSED)
+static void note_cb(void *found, const struct resource_key *, const struct store_resource *, struct message_bin)
 {
 	*(bool *)found = true;
 }
@@ -256,7 +255,7 @@ static void add_site_effects(struct api *api, const char *name, struct buf *effe
 }
 
 /* The hub takes it from there: see read_rebuilt(). */
-static void restore_rollout(const void *spec KEDGE_UNUSED, const struct msgpack_object *old, struct buf *ret)
+static void restore_rollout(const void *, const struct msgpack_object *old, struct buf *ret)
 {
 	char state[NAME_BYTES_MAX] = "running";
 	struct pack p = {.out = ret};

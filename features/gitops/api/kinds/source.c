@@ -57,7 +57,7 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 		judge_objects(api, name, r);
 }
 
-static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+static int validate(struct plan *plan, struct mistake *)
 {
 	const struct source_spec *spec = plan->spec;
 	struct source_url url;

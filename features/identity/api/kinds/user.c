@@ -9,7 +9,7 @@
 #include <string.h>
 
 /* An earlier release would read the role none as its default, viewer. */
-static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+static int validate(struct plan *plan, struct mistake *)
 {
 	if (strcmp(((const struct user_spec *)plan->spec)->role, USER_ROLE_NONE) == 0) {
 		plan->level = FEATURE_PROJECTS;
@@ -19,7 +19,7 @@ static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
 }
 
 /* With projects, the role is required even if it is the default. */
-static void amend_yaml(struct api *api KEDGE_UNUSED, const void *spec, struct buf *text)
+static void amend_yaml(struct api *, const void *spec, struct buf *text)
 {
 	const struct user_spec *user = spec;
 

@@ -30,7 +30,7 @@ static void warn_of_set(const struct plan *plan, const struct kind_ops *ops, con
 	free(set);
 }
 
-static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+static int validate(struct plan *plan, struct mistake *)
 {
 	const struct policy_spec *p = plan->spec;
 	const struct kind_ops *ops;
