@@ -63,8 +63,7 @@ void address_step(struct agent *agent)
 	usec_t now = clock_boottime();
 	size_t n;
 
-	if (agent->is_telling_address || now < agent->next_address || self_is_out(agent) ||
-	    store_level(agent->store) < 3)
+	if (agent->is_telling_address || now < agent->next_address || self_is_out(agent))
 		return;
 	agent->next_address = now + TELL_EVERY;
 	n = store_nodes(agent->store, nodes, NODES_MAX);

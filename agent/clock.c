@@ -51,9 +51,9 @@ static void told(void *ctx, int status, const struct store_result *result)
 	((struct agent *)ctx)->clock_logged = false;
 }
 
-static void propose(struct agent *agent, uint32_t level, const struct message_type *type, const void *body)
+static void propose(struct agent *agent, const struct message_type *type, const void *body)
 {
-	const struct command_head head = {.level = level, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
+	const struct command_head head = {.wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct buf entry = {0};
 
 	command_begin(&head, &entry);
@@ -81,7 +81,7 @@ static int64_t correction(struct agent *agent, int64_t behind)
 /* A new leader's first correction is no jump of the cluster's time: its own was wrong. */
 static void correct(struct agent *agent, int64_t more)
 {
-	bool steps = agent->clock_is_checked && store_level(agent->store) >= COMMAND_CLOCK_STEP_LEVEL;
+	bool steps = agent->clock_is_checked;
 	struct command_clock_step step = {.from = clock_cluster()};
 	struct store_cluster cluster = {0};
 
@@ -89,9 +89,9 @@ static void correct(struct agent *agent, int64_t more)
 	clock_correct(more);
 	store_cluster(agent->store, &cluster);
 	if (steps && (more || store_has_expired_tokens(agent->store, step.from)))
-		propose(agent, COMMAND_CLOCK_STEP_LEVEL, &command_clock_step_type, &step);
+		propose(agent, &command_clock_step_type, &step);
 	else if (cluster.wall > step.to + CLOCK_DIFFERS)
-		propose(agent, 3, &command_clock_type, &(struct command_clock){.wall = step.to});
+		propose(agent, &command_clock_type, &(struct command_clock){.wall = step.to});
 	if (steps && !agent->clock_logged)
 		clock_correct(-more); /* no jump without its entry: the next look tries again */
 }
@@ -102,7 +102,7 @@ void clock_step(struct agent *agent)
 	int64_t behind;
 	bool is_split;
 
-	if (!node_leads(agent->node) || store_level(agent->store) < 3) {
+	if (!node_leads(agent->node)) {
 		clock_correct(behind_own()); /* the leader is told this node's own clock */
 		agent->next_clock = 0;
 		agent->clock_is_checked = false;

@@ -88,6 +88,11 @@ void level_step(struct agent *agent)
 {
 	usec_t now = clock_boottime();
 
+	/* No rollback window: every peer with a link supports the lowest level. */
+	if (store_awaits_level(agent->store) && agent->founding == FOUNDING_OVER && node_leads(agent->node)) {
+		level_raise(agent);
+		return;
+	}
 	if (store_level(agent->store) == CLUSTER_LEVEL || agent->founding != FOUNDING_OVER ||
 	    !node_leads(agent->node) || !may_rise(agent) || (agent->api.power && power_holds_level(agent->api.power))) {
 		agent->level_ready = 0;

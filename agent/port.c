@@ -75,7 +75,7 @@ static enum net_refusal peer_refusal_cb(void *ctx, uint32_t number, unsigned lev
 	if (why != NET_WELCOME)
 		return why;
 	self_meet(self_of(agent), number);
-	return level < store_level(agent->store) ? NET_REFUSED_OUTDATED : NET_WELCOME;
+	return level < store_level_for_peers(agent->store) ? NET_REFUSED_OUTDATED : NET_WELCOME;
 }
 
 static void peer_refused_cb(void *ctx, node_id_t node, enum net_refusal why, const uint8_t *p, size_t n)
@@ -194,8 +194,7 @@ static void test_networks(struct agent *agent)
 	for (node_id_t node = 1; node <= NODES_MAX; node++)
 		if (node != agent->config.id && net_peer_is_up(agent->net, node))
 			peers |= node_set_of(node);
-	if (store_level(agent->store) >= FEATURE_NETWORK_TESTS)
-		cards_start_tests(agent->cards, peers);
+	cards_start_tests(agent->cards, peers);
 }
 
 /* By the rows of the state, and by the log's members: after a power cut the state may be older than the log, and only

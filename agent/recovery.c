@@ -15,7 +15,7 @@ static void logged_cb(void *ctx, int status, const struct store_result *result)
 
 static void propose(struct agent *agent, const struct self *self)
 {
-	struct command_head head = {.level = FEATURE_MEMBERS, .wall = clock_cluster(), .bodies = 1};
+	struct command_head head = {.wall = clock_cluster(), .bodies = 1};
 	const struct command_recover body = {.survivors = self->recovery.survivors,
 					     .server = self->server,
 					     .rolled_back = self->recovery.rolled_back};
@@ -43,7 +43,7 @@ void recovery_step(struct agent *agent, const struct store_node *rows, size_t n,
 	struct self *self = self_of(agent);
 	uint32_t numbers[NODES_MAX + 1] = {0};
 
-	if (self_is_out(agent) || store_level(agent->store) < FEATURE_MEMBERS)
+	if (self_is_out(agent) || store_awaits_level(agent->store))
 		return;
 	if (self->recovery.is_founder && !is_logged(self, rows, n)) {
 		propose(agent, self);

@@ -177,7 +177,7 @@ static bool excludes_cb(void *ctx, uint32_t number)
 	const struct agent *agent = ctx;
 
 	return self_admits(self_of(ctx), number) != NET_WELCOME ||
-	       net_peer_level(agent->net, number_node(number)) < store_level(agent->store);
+	       net_peer_level(agent->net, number_node(number)) < store_level_for_peers(agent->store);
 }
 
 /* ---- opening ---- */

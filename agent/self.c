@@ -251,7 +251,7 @@ static bool can_renew(const struct agent *agent)
 	const struct self *self = &agent->self->self;
 
 	return !self_is_held(self) && !self->recovery.survivors && node_leads(agent->node) &&
-	       store_level(agent->store) >= 2;
+	       !store_awaits_level(agent->store);
 }
 
 void self_hello_cb(void *ctx, node_id_t node, struct buf *ret)
@@ -343,7 +343,7 @@ static uint32_t give_up_replicas(const struct agent *agent, node_id_t node, stru
 		if (!own || !own->in_sync || own->leaving || !has_other(agent, &rows[i], node))
 			continue;
 		memcpy(c.id, rows[i].id, sizeof c.id);
-		message_encode(command_volume_report_at(store_level(agent->store)), &c, ret);
+		message_encode(&command_volume_report_type, &c, ret);
 		given_up++;
 	}
 	free(rows);
@@ -354,7 +354,7 @@ static void propose_renewal(struct agent *agent, node_id_t node, uint64_t server
 {
 	bool is_self = node == agent->config.id;
 	const struct command_node_renew c = {.node = node, .server = server, .start = start, .keeps = is_self};
-	struct command_head head = {.level = 2, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
+	struct command_head head = {.wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct buf entry = {0}, replicas = {0};
 
 	if (!keeps_replicas)
@@ -443,7 +443,7 @@ uint64_t self_server_of(const struct agent *agent, node_id_t node)
 {
 	uint64_t server = agent->self->servers[node];
 
-	return server ? server : node; /* the first release says nothing of itself */
+	return server ? server : node; /* no link yet */
 }
 
 /* ---- each turn ---- */
@@ -456,7 +456,7 @@ void self_turn(struct agent *agent)
 
 	consensus_view(agent->consensus, &raft);
 	if (agent->is_witness && raft.applied > 0)
-		level = FEATURE_WITNESS;
+		level = CLUSTER_LEVEL_LOWEST;
 	if (!self_is_held(&s->self) && s->self.level != level && raft.leader) {
 		s->self.level = level;
 		s->self.changes++;

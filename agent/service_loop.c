@@ -41,6 +41,25 @@ static void close_all(struct service *s)
 	net_close(s->api.net, net_closed_cb, NULL);
 }
 
+/* Runs the requests and the background work. Returns whether more is due immediately. */
+static bool work_step(struct service *s)
+{
+	struct api *api = &s->api;
+	bool has_more;
+
+	if (store_awaits_level(api->store))
+		return ctl_step(api->ctl);
+	disk_streams_step(api);
+	controllers_step(api);
+	has_more = ctl_step(api->ctl);
+	FEATURES_WITH (step)
+		has_more |= (*f)->step(api);
+	standby_checks_step(api);
+	alerts_step(s->alerts);
+	jobs_step(api->jobs);
+	return has_more;
+}
+
 static void check_cb(uv_check_t *check)
 {
 	struct service *s = check->data;
@@ -56,14 +75,7 @@ static void check_cb(uv_check_t *check)
 	}
 	bridge_take(api->core->bridge);
 	store_hold(api->store);
-	disk_streams_step(api);
-	controllers_step(api);
-	has_more |= ctl_step(api->ctl);
-	FEATURES_WITH (step)
-		has_more |= (*f)->step(api);
-	standby_checks_step(api);
-	alerts_step(s->alerts);
-	jobs_step(api->jobs);
+	has_more |= work_step(s);
 	service_port_step(s);
 	store_let_go(api->store);
 	bridge_flush(api->core->bridge);

@@ -11,7 +11,7 @@
 #define STARTED_BYTES_MAX (1u << 20)
 #define HEAD_BYTES        12
 
-/* The first line has the checksum of the others. Earlier releases take it for a deleted VM, and drop it. */
+/* The first line has the checksum of the others. */
 static void format_head(const struct buf *text, char ret[HEAD_BYTES + 1])
 {
 	(void)snprintf(ret, HEAD_BYTES + 1, "#%08x 0\n", crc32c(0, text->data + HEAD_BYTES, text->len - HEAD_BYTES));

@@ -109,14 +109,6 @@ void vm_promote_cb(void *ctx, const struct store_vm *vm)
 	guests_promote(agent->guests, vm, agent->volumes);
 }
 
-/* An engine outlives an upgrade until it is restarted. */
-static bool has_blank_export(const struct agent *agent)
-{
-	const struct peer_node_info *info = node_own_info(agent->node);
-
-	return info->has_engine && strverscmp(info->engine_version, NBD_BLANK_SINCE) >= 0;
-}
-
 bool vm_rehearse_cb(void *ctx, const struct store_vm *vm)
 {
 	struct agent *agent = ctx;
@@ -126,7 +118,7 @@ bool vm_rehearse_cb(void *ctx, const struct store_vm *vm)
 	size_t n_disks;
 
 	(void)node_guest_disks(agent->node, vm, &n_disks);
-	if (agent->stop_by || (n_disks > 0 && !has_blank_export(agent)))
+	if (agent->stop_by || (n_disks > 0 && !node_own_info(agent->node)->has_engine))
 		return false;
 	if (!images_ready(agent->images, vm)) {
 		if (!images_are_lost(agent->images, vm, cause))

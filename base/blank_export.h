@@ -5,6 +5,5 @@
 
 #define NBD_BLANK_EXPORT "_blank" /* no volume's name begins with an underscore */
 #define NBD_BLANK_BYTES  (1ULL << 30)
-#define NBD_BLANK_SINCE  "0.12" /* the first release whose engine has it */
 
 #endif

@@ -137,7 +137,7 @@ void election_sent(struct consensus *c, node_id_t to, const struct raft_message 
 }
 
 /* Two slow syncs keep a node silent for so long that its links are closed. A new term would only cause two more, so the
- * request is repeated in this one. An earlier release would store its term again. */
+ * request is repeated in this one. */
 static void repeat_requests(struct consensus *c)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
@@ -147,8 +147,7 @@ static void repeat_requests(struct consensus *c)
 		node_id_t to = server_node(m.server_id);
 
 		m.request_vote = c->election.request;
-		if (conf->servers[i].role == RAFT_VOTER && c->election.is_lost[to] &&
-		    (!c->cb.speaks || c->cb.speaks(c->cb.ctx, to) >= FEATURE_DISK_HEALTH))
+		if (conf->servers[i].role == RAFT_VOTER && c->election.is_lost[to])
 			(void)links_send(c->io, NULL, &m, NULL);
 	}
 }

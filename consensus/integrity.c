@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#define WATERMARK_LEVEL      6                 /* of the first release that kept a watermark */
 #define TERM_LEAP_MAX        (1ULL << 32)      /* the metadata files have no checksum */
 #define PADDED_SEGMENT_BYTES ((off_t)13 << 20) /* sparse: a full segment and the largest batch header */
 
@@ -195,7 +196,7 @@ static struct watermark estimate(const struct consensus_config *config, const st
 	uint64_t applied = store_applied(config->store);
 
 	/* Earlier releases keep no watermark, and can stop with an entry applied but not yet written. */
-	if (found->last_index > 0 && store_level(config->store) < FEATURE_NODE_HEALTH)
+	if (found->last_index > 0 && store_level(config->store) < WATERMARK_LEVEL)
 		applied = found->last_index;
 	return (struct watermark){.last_term = applied ? larger(found->term, found->last_term) : 0,
 				  .last_index = larger(applied, had_entries),

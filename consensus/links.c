@@ -98,8 +98,7 @@ static void tell_no_match(const struct consensus *c, struct raft_message *m)
 		m->append_entries_result.last_log_index = 0;
 }
 
-/* The first release would refuse what it does not know and go on, with another state than everybody else's. So it never
- * gets it: it learns no more of the log until it is upgraded. */
+/* A peer gets no entry above its level, at which it would exit: it learns no more of the log until it is upgraded. */
 static bool is_too_new(struct consensus *c, node_id_t to, const struct raft_message *m)
 {
 	uint32_t speaks = c->cb.speaks ? c->cb.speaks(c->cb.ctx, to) : CLUSTER_LEVEL;

@@ -10,7 +10,7 @@
 #include "net/net.h"
 #include "proto/proto.h"
 
-/* Claimed as the end of a log that has not been read yet. It outranks every real log, also at older releases. */
+/* Claimed as the end of a log that has not been read yet. It outranks every real log. */
 #define SELF_LOG_END_UNKNOWN UINT64_MAX
 
 #define SELF_STARTS_MAX 4096

@@ -67,7 +67,7 @@ static void retire(struct self *s, uint64_t remaining)
 
 void self_removed(struct self *s)
 {
-	if (s->removed || s->level < FEATURE_MEMBERS)
+	if (s->removed || s->level < CLUSTER_LEVEL_LOWEST)
 		return;
 	s->removed = true;
 	s->recovery = (struct self_recovery){0};

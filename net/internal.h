@@ -78,7 +78,7 @@ struct session {
 	struct net_peer *peer;
 	uint64_t instance;  /* of the peer's process, as its greeting said; 0: not known */
 	int64_t runs_since; /* our boottime when that process began; it may have been before ours did */
-	bool greeted;       /* peer: its greeting came, or it is of the first release, which has none */
+	bool greeted;       /* peer: its greeting came */
 	bool waits;         /* peer: its greeting is looked at; no frame is read meanwhile */
 	bool refused;       /* peer: it wants no link */
 	bool is_outdated;   /* the peer was refused for its release */

@@ -2,7 +2,7 @@
  * Certificates from `kedge login`, and the connection that obtains one. Other directories get this through net/net.h.
  *
  * Their common name is "login:NAME". It gives the role MEMBER without a grant, which allows nothing: the rights come
- * from the cluster state. Earlier releases do not know the prefix, and refuse the certificate. */
+ * from the cluster state. */
 #ifndef KEDGE_NET_LOGIN_H
 #define KEDGE_NET_LOGIN_H
 

@@ -3,8 +3,7 @@
  *
  * The first frame each way is a greeting: which process is there, or why it wants no link, and what it says of itself.
  * So a process that was started anew takes the place of the one before at once, and a copy of a node's folder on
- * another machine does not take the node's. Whoever dialled may refuse after the other one's welcome. The first release
- * has no greeting. */
+ * another machine does not take the node's. Whoever dialled may refuse after the other one's welcome. */
 #include "base/backoff.h"
 #include "net/internal.h"
 #include "proto/proto.h"
@@ -18,7 +17,6 @@
 #define FRAME_HEAD     4
 #define GREETING_BYTES 17 /* enum net_refusal, the number of the process, how long it has run; the agent's follow */
 #define SPIKE_MIN      (100 * USEC_PER_MS) /* with a deviation as large, the mean is that of one packet in an outage */
-#define FIRST_GREETER  2                   /* the level since which there are greetings */
 
 struct net_peer *peer_find(const struct net *net, node_id_t node)
 {
@@ -122,11 +120,9 @@ bool net_greeter_is_witness(const struct net *net)
 	return net->greeter_is_witness;
 }
 
-/* An earlier release expects frequent keep-alives when it looks for twins. */
 static bool may_be_quiet(const struct session *s)
 {
-	return (s->net->is_witness || s->identity.role == NET_ROLE_WITNESS) && s->tls.level >= FEATURE_QUIET_WITNESS &&
-	       s->net->silent_max > KEEPALIVE_QUIET;
+	return (s->net->is_witness || s->identity.role == NET_ROLE_WITNESS) && s->net->silent_max > KEEPALIVE_QUIET;
 }
 
 /* Silence that was allowed does not count against a shorter limit. */
@@ -232,8 +228,8 @@ static void greet(struct session *s, enum net_refusal refusal)
 /* Who has run for longer stays, as long as it lives: a second process with its certificate is a copy of its folder. */
 static bool has_twin(const struct session *s, const struct session *there)
 {
-	return s->identity.number == there->identity.number && s->instance && there->instance &&
-	       s->instance != there->instance && s->runs_since > there->runs_since &&
+	return s->identity.number == there->identity.number && s->instance != there->instance &&
+	       s->runs_since > there->runs_since &&
 	       clock_boottime() < there->received_at + (may_be_quiet(there) ? KEEPALIVE_QUIET + KEEPALIVE : ALIVE_MAX);
 }
 
@@ -245,7 +241,7 @@ static bool is_of_lower(const struct session *s)
 
 static bool is_needless(const struct session *s, const struct session *there)
 {
-	return s->instance && s->instance == there->instance && !is_of_lower(s) && is_of_lower(there) &&
+	return s->instance == there->instance && !is_of_lower(s) && is_of_lower(there) &&
 	       clock_boottime() < there->received_at + ALIVE_MAX;
 }
 
@@ -288,14 +284,13 @@ static void refuse(struct session *s, enum net_refusal why)
 {
 	static const char *const words[NET_REFUSALS] = {
 		[NET_REFUSED_REMOVED] = "the peer was removed from the cluster",
-		[NET_REFUSED_OUTDATED] = "the peer's release does not support the cluster feature level",
+		[NET_REFUSED_OUTDATED] = "the peer's release is too old; install " RELEASE_LOWEST " or newer",
 		[NET_REFUSED_TWIN] = "another process is connected with the same certificate",
 		[NET_REFUSED_BACK] = "the peer was restored to an earlier state"};
 
 	if (words[why])
 		session_refused(s, words[why]);
-	if (s->tls.level >= FIRST_GREETER)
-		greet(s, why);
+	greet(s, why);
 	session_drain(s);
 }
 
@@ -313,8 +308,6 @@ void peer_session_open(struct session *s)
 		p->problem[0] = '\0'; /* it is reachable */
 	if (why)
 		refuse(s, why);
-	else if (s->tls.level < FIRST_GREETER)
-		adopt(s, p ? p : peer_new(net, s->identity.node));
 	else if (s->is_client)
 		greet(s, NET_WELCOME);
 }

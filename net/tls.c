@@ -16,12 +16,12 @@
 #define CREDENTIAL_BYTES_MAX (4u << 20)
 
 /* The best first. Between nodes the number is the highest cluster level that an end knows, and what is chosen is the
- * highest that both know. */
+ * highest that both know. Levels below the lowest are named so that such a peer can be told why it gets no link. */
 static const char *alpn_lists[TLS_PROTOCOLS][CLUSTER_LEVEL + 1] = {
-	{"kedge-peer/22", "kedge-peer/21", "kedge-peer/20", "kedge-peer/19", "kedge-peer/18", "kedge-peer/17",
-	 "kedge-peer/16", "kedge-peer/15", "kedge-peer/14", "kedge-peer/13", "kedge-peer/12", "kedge-peer/11",
-	 "kedge-peer/10", "kedge-peer/9",  "kedge-peer/8",  "kedge-peer/7",  "kedge-peer/6",  "kedge-peer/5",
-	 "kedge-peer/4",  "kedge-peer/3",  "kedge-peer/2",  "kedge-peer/1"},
+	{"kedge-peer/23", "kedge-peer/22", "kedge-peer/21", "kedge-peer/20", "kedge-peer/19", "kedge-peer/18",
+	 "kedge-peer/17", "kedge-peer/16", "kedge-peer/15", "kedge-peer/14", "kedge-peer/13", "kedge-peer/12",
+	 "kedge-peer/11", "kedge-peer/10", "kedge-peer/9",  "kedge-peer/8",  "kedge-peer/7",  "kedge-peer/6",
+	 "kedge-peer/5",  "kedge-peer/4",  "kedge-peer/3",  "kedge-peer/2",  "kedge-peer/1"},
 	{"kedge-ctl/1"},
 	{"kedge-join/1"},
 	{"kedge-bulk/1"},
@@ -30,7 +30,7 @@ static const char *alpn_lists[TLS_PROTOCOLS][CLUSTER_LEVEL + 1] = {
 	{"kedge-snapshot/1"},
 	{"kedge-fleet/1"}};
 
-_Static_assert(CLUSTER_LEVEL == 22, "each level has its name above");
+_Static_assert(CLUSTER_LEVEL == 23, "each level has its name above");
 
 /* "kedge-peer/" and the like. */
 static size_t family(const char *name)

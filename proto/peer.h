@@ -179,7 +179,7 @@ struct peer_node_info {
 	char accel[8];
 	char version[64];
 	uint64_t applied; /* and @state_hash: the state's hash at that index, 0 when not known */
-	uint64_t hash;    /* the first release compares this with its own, which covers more: always 0 */
+	uint64_t hash;    /* unused: always 0 */
 	bool guard_realtime;
 	bool runs_vms;              /* the hypervisor module is ready */
 	struct message_bin vms;     /* struct peer_vm_state, one after the other */
@@ -299,11 +299,11 @@ struct peer_forward {
 	uint32_t role;
 	char actor[NAME_BYTES_MAX];
 	struct message_bin request; /* msgpack-rpc request */
-	bool parts;                 /* a long answer may come in parts; 0.1.0 takes none above FRAME_BYTES_MAX */
-	char principal[PRINCIPAL_BYTES_MAX]; /* empty from earlier releases */
-	bool is_relayed;       /* then @role is the node role, which earlier releases require for internal methods, */
+	bool parts;                 /* a long answer may come in parts */
+	char principal[PRINCIPAL_BYTES_MAX];
+	bool is_relayed;       /* then @role is the node role, which 0.12 requires for internal methods, */
 	uint32_t relayed_role; /* and this is the principal's */
-	char source[ADDRESS_BYTES_MAX]; /* of the principal; empty from earlier releases */
+	char source[ADDRESS_BYTES_MAX]; /* of the principal */
 	struct message_bin grants;      /* a packed map from projects to roles, or empty */
 };
 

@@ -85,19 +85,6 @@ static const struct message_field command_volume_report_fields[] = {
 	F(STR, id),   F(U32, node),        F(STR, replica),        F(U64, incarnation),
 	F(U64, room), ENGINE_FOUND_FIELDS, F(BOOL, releases_kept), F(STR, pool)};
 TYPE(command_volume_report, COMMAND_VOLUME_REPORT);
-
-const struct message_type *command_volume_report_at(uint32_t level)
-{
-	static const struct message_type up_to_room = {COMMAND_VOLUME_REPORT, "command_volume_report", sizeof(T), 5,
-						       command_volume_report_fields};
-	static const struct message_type without_pool = {COMMAND_VOLUME_REPORT, "command_volume_report", sizeof(T),
-							 ARRAY_LEN(command_volume_report_fields) - 1,
-							 command_volume_report_fields};
-
-	if (level >= FEATURE_POOLS)
-		return &command_volume_report_type;
-	return level >= FEATURE_KEPT_REPLICAS ? &without_pool : &up_to_room;
-}
 #undef T
 
 #define T struct command_volume_pool

@@ -466,9 +466,6 @@ extern const struct message_type command_head_type, command_genesis_type, comman
 	command_node_renew_type, command_node_address_type, command_clock_type, command_volume_seal_type,
 	command_clock_step_type;
 
-/* [any] The type to encode a REPORT with at cluster @level. Older releases refuse an entry with unknown fields. */
-const struct message_type *command_volume_report_at(uint32_t level);
-
 /* [any] Start an entry: encode @head (bodies must be right) into @ret; append the bodies by message_encode(). */
 void command_begin(const struct command_head *head, struct buf *ret);
 

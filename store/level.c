@@ -25,6 +25,16 @@ uint32_t store_level(const struct store *s)
 	return s->level;
 }
 
+bool store_awaits_level(const struct store *s)
+{
+	return s->level < CLUSTER_LEVEL_LOWEST;
+}
+
+uint32_t store_level_for_peers(const struct store *s)
+{
+	return store_awaits_level(s) ? CLUSTER_LEVEL_LOWEST : s->level;
+}
+
 void store_apply_level(struct store *s, const struct command_level *c, struct store_result *r)
 {
 	if (c->level != s->level + 1) {

@@ -252,6 +252,13 @@ struct store *store_close(struct store *s);
 /* [loop] The cluster's level, as applied. Nothing that needs a higher one may be proposed. */
 uint32_t store_level(const struct store *s);
 
+/* [loop] Whether the level is below CLUSTER_LEVEL_LOWEST. Only the store knows the rules of such a state, so nothing
+ * acts on it, and nothing but the next level is proposed. */
+bool store_awaits_level(const struct store *s);
+
+/* [loop] The level that a peer must support to get a link. */
+uint32_t store_level_for_peers(const struct store *s);
+
 /* [loop] Apply the entry at @index: once, also when it is delivered again. The transaction stays open until
  * store_commit(). @ret is filled in; for an entry that was applied before, with what is still known.
  * -EPROTONOSUPPORT: only a newer release knows what it says. Then what was not committed is undone, and the process

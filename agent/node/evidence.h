@@ -34,9 +34,6 @@ struct rehearsal node_rehearsal(const struct node *n, node_id_t node, const char
 /* All records of @node, in the order of kind and name. Valid until the next report or record. */
 const struct rehearsal *node_rehearsals(const struct node *n, node_id_t node, size_t *ret_n);
 
-/* Whether the cluster has reached the level from which nodes rehearse. Below it, no answer waits for a rehearsal. */
-bool node_expects_rehearsals(const struct node *n);
-
 /* Increases when this node's software has been updated, so that all its rehearsals are due again. */
 uint64_t node_software_changes(const struct node *n);
 

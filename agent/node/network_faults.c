@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Turns the nodes' tests of a network into faults.
  *
- * An overlay is cut between two nodes if both report it. A node that is down, restarts, runs an older release or lacks
- * the network reports nothing, so it cuts nothing. Of the two ends, the one that has lost more peers is at fault; among
+ * An overlay is cut between two nodes if both report it. A node that is down, restarts or lacks the network
+ * reports nothing, so it cuts nothing. Of the two ends, the one that has lost more peers is at fault; among
  * equals, the one that receives nothing, because firewalls mostly filter input; and otherwise both.
  *
  * A default route or a DNS server is missing only if another node has one: a site may be isolated on purpose.

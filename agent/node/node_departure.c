@@ -118,8 +118,6 @@ static const char *why_no_leader(const struct node *n, node_id_t node)
 {
 	const struct peer_node_info *info = &n->leader_nodes[node].info;
 
-	if (store_level(n->config.store) < FEATURE_DEPARTURES)
-		return "the upgrade of the cluster is not complete";
 	if (node == n->config.self || (info->has_engine && !info->is_stalled))
 		return NULL;
 	return info->is_stalled ? "its requests are stalled" : "its volume engine is unresponsive";

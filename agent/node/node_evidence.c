@@ -262,11 +262,6 @@ const struct rehearsal *node_rehearsals(const struct node *n, node_id_t node, si
 	return n->evidence->of[node].v;
 }
 
-bool node_expects_rehearsals(const struct node *n)
-{
-	return store_level(n->config.store) >= FEATURE_REHEARSALS;
-}
-
 uint64_t node_software_changes(const struct node *n)
 {
 	return n->evidence->software_changes;

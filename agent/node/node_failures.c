@@ -22,8 +22,7 @@ static bool is_recorded(struct node *n, const struct store_vm *row)
 {
 	const struct leader_vm *v = node_leader_vm(n, row);
 
-	return store_level(n->config.store) >= FEATURE_FAILURES && v->failed && !v->is_outage && !row->is_export &&
-	       !PLANTED(same_node);
+	return v->failed && !v->is_outage && !row->is_export && !PLANTED(same_node);
 }
 
 bool node_fails_repeatedly(struct node *n, const struct store_vm *row)
@@ -59,10 +58,8 @@ void node_add_failure(struct node *n, const struct store_vm *row, struct command
 		c.ran_for = 0;
 	memcpy(c.vm, row->spec.name, sizeof c.vm);
 	memcpy(c.reason, node_leader_vm(n, row)->why, sizeof c.reason);
-	if (store_level(n->config.store) >= FEATURE_FAILURE_CODES)
-		c.code = node_leader_vm(n, row)->failure ? node_leader_vm(n, row)->failure : FAILURE_OTHER;
-	command_vm_failed_encode(&c, bodies);
-	head->level = c.code ? FEATURE_FAILURE_CODES : FEATURE_FAILURES;
+	c.code = node_leader_vm(n, row)->failure ? node_leader_vm(n, row)->failure : FAILURE_OTHER;
+	message_encode(&command_vm_failed_type, &c, bodies);
 	head->bodies++;
 }
 
@@ -82,8 +79,7 @@ static bool is_evidence(struct node *n, const struct store_vm *row, node_set_t f
 
 static void propose_runs(struct node *n, const struct store_vm *row)
 {
-	struct command_head head = {
-		.level = FEATURE_FAILURES, .wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 1};
+	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 1};
 	struct command_vm_runs c = {.gen = row->gen, .is_stable = ran_for(n, row) >= STORE_STABLE};
 	struct buf entry = {0};
 

@@ -202,9 +202,8 @@ bool node_admits_change(struct node *n, const struct command_volume_change *c)
 	struct store_volume v;
 
 	CHECK(!n->mirror.reads);
-	return c->kind != KIND_REMOVE || store_level(n->config.store) < FEATURE_SICK_PARTS ||
-	       !store_volume_by_id(n->config.store, c->id, &v) || c->epoch != v.epoch || c->from != v.primary ||
-	       hear(n, &v, c->from, c->node);
+	return c->kind != KIND_REMOVE || !store_volume_by_id(n->config.store, c->id, &v) || c->epoch != v.epoch ||
+	       c->from != v.primary || hear(n, &v, c->from, c->node);
 }
 
 /* ---- leaving ---- */

@@ -370,8 +370,6 @@ struct instance *node_instance(struct node *n, const char *vm);
 void node_instance_state(const struct node *n, const struct instance *i, char ret[16]);
 
 /* node_slots.c */
-/* [loop] How many VMs a node can watch. */
-size_t node_slots(const struct node *n);
 /* False: none is free. */
 bool node_slot_take(struct node *n, const char *vm, int32_t pid, uint64_t start_time, uint64_t gen, size_t *ret);
 void node_slot_release(struct node *n, size_t slot);

@@ -163,8 +163,7 @@ void node_add_interruption(struct node *n, const struct store_vm *row, struct co
 					.at = end.at,
 					.uncertainty = end.uncertainty};
 
-	if (store_level(n->config.store) < FEATURE_INTERRUPTIONS || row->is_export ||
-	    (!row->spec.run && cause_is_planned(end.cause)) ||
+	if (row->is_export || (!row->spec.run && cause_is_planned(end.cause)) ||
 	    (v->down.gen == row->gen && v->down.recorded_cause == end.cause))
 		return;
 	memcpy(c.vm, row->spec.name, sizeof c.vm);
@@ -173,7 +172,6 @@ void node_add_interruption(struct node *n, const struct store_vm *row, struct co
 	if (end.cause == CAUSE_SITE_SHUTDOWN)
 		follow_power_failure(n, &c);
 	message_encode(&command_vm_observed_type, &c, bodies);
-	head->level = FEATURE_INTERRUPTIONS;
 	head->bodies++;
 }
 
@@ -198,8 +196,6 @@ void node_interruptions_step(struct node *n, const struct consensus_view *raft, 
 	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader"};
 	struct buf entry = {0}, bodies = {0};
 
-	if (store_level(n->config.store) < FEATURE_INTERRUPTIONS)
-		return;
 	for (size_t i = 0; i < n->n_vms && head.bodies < BODIES_MAX; i++) {
 		const struct scheduler_vm *vm = &view->vms[i];
 		struct leader_down *down = &n->leader_vms[i].down;

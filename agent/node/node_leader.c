@@ -407,7 +407,7 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 	if (!n->leader.leading)
 		return;
 	grants_step(n, raft);
-	if (!n->leader.barrier_done) /* L5 */
+	if (!n->leader.barrier_done || store_awaits_level(n->config.store)) /* L5 */
 		return;
 	node_timing_settle(n, raft);
 	if (now_of(n) >= n->next_plan && now_of(n) >= n->plan_rests_until &&

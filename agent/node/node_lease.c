@@ -108,6 +108,8 @@ void node_lease_step(struct node *n, const struct consensus_view *raft)
 
 	stand_in_step(n);
 	raise_step(n);
+	if (store_awaits_level(n->config.store)) /* without a lease, no guest starts or thaws here */
+		return;
 	if (!node_guard_lives(n) || !lease_node_due(&n->lease, raft->leader, now_of(n)))
 		return;
 	lease_node_ask(&n->lease, raft->leader, now_of(n), &req); /* L1: the clock is read, then it is sent */

@@ -58,7 +58,7 @@ void node_migration_receive(struct node *n, node_id_t from, const struct peer_mi
 
 static void propose(struct node *n, const struct store_vm *row, uint32_t state, usec_t pause, const char *reason)
 {
-	struct command_head head = {.level = FEATURE_MIGRATION, .wall = n->env.wall(n->env.ctx), .actor = "leader"};
+	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader"};
 	struct command_migration_update c = {.id = row->migration.id, .state = state, .pause = pause};
 	struct buf entry = {0}, bodies = {0};
 

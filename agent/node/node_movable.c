@@ -134,9 +134,9 @@ void node_movable_receive(struct node *n, node_id_t from, const struct peer_ask 
 
 /* L21: has the owner reported a guest of this generation? It may have failed just before the placement, while its
  * lease still looks fresh. */
-static bool may_withdraw(const struct node *n, const struct store_vm *row, const struct leader_vm *v)
+static bool may_withdraw(const struct store_vm *row, const struct leader_vm *v)
 {
-	if (store_level(n->config.store) < FEATURE_FIRST_STARTS || PLANTED(movunstarted))
+	if (PLANTED(movunstarted))
 		return true;
 	return v->told_by == row->owner && v->told_gen == row->gen &&
 	       (strcmp(v->told, "running") == 0 || strcmp(v->told, "frozen") == 0);
@@ -162,7 +162,7 @@ static bool plan_one(struct node *n, size_t i, const struct scheduler_view *view
 		add_want(row, want, &bodies);
 		count++;
 	}
-	if ((!want && row->movable && may_withdraw(n, row, v)) ||
+	if ((!want && row->movable && may_withdraw(row, v)) ||
 	    (want && !row->movable && PLANTED(movleader))) { /* L21 */
 		add_movable(row, want, &bodies);
 		count++;

@@ -307,13 +307,12 @@ network_set_t node_unplugged(const struct node *n, node_id_t node)
 	       reported(n, &n->leader_nodes[node].doubts, ONLY_UNPLUGGED);
 }
 
-/* Nodes of older releases do not report their carrier, so nothing moves before all are upgraded. */
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved)
 {
 	enum scheduler_carrier verdict = SCHEDULER_CARRIER_NONE;
 	struct scheduler_move move;
 
-	if (n->networks_known && store_level(n->config.store) >= FEATURE_NODE_HEALTH)
+	if (n->networks_known)
 		verdict = scheduler_carrier(view, &move);
 	if (verdict == SCHEDULER_CARRIER_NONE || view->now > n->carrier_seen + CARRIER_DELAY / 2)
 		n->carrier_since = view->now;

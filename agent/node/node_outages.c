@@ -71,8 +71,7 @@ void node_outage_step(struct node *n, const struct consensus_view *raft)
 		return;
 	o->next_report = now_of(n) + REPORT_EVERY;
 	o->report.age = now_of(n) - o->ended_at;
-	if (o->report.age >= REPORT_FOR || n->standings[n->config.self].outages.id == o->report.id ||
-	    store_level(n->config.store) < FEATURE_TAKEOVER_WAIT)
+	if (o->report.age >= REPORT_FOR || n->standings[n->config.self].outages.id == o->report.id)
 		o->report.id = 0;
 	else
 		node_send(n, raft->leader, &peer_outage_type, &o->report);

@@ -41,23 +41,14 @@ static void add_failure(const struct peer_stopped *m, usec_t wall, struct buf *e
 	message_encode(&command_vm_observed_type, &c, entry);
 }
 
-/* Earlier releases send no code. */
-static bool has_program_ended(const struct peer_stopped *m)
-{
-	if (m->failure == FAILURE_UNCODED)
-		return strncmp(m->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0;
-	return m->failure == FAILURE_PROGRAM;
-}
-
 /* One entry: the MOVE (L10) applies only at the generation that powered off, and the stop only with it. */
 bool node_leave_off(struct node *n, const struct store_vm *row, const struct peer_stopped *m)
 {
 	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "its guest", .bodies = 2};
 	struct command_move move = {.gen = m->gen, .confirmed = true, .reason = "the guest powered off"};
 	struct command_vm_want want = {0};
-	bool is_program = has_program_ended(m);
-	bool has_failed = is_program && strcmp(m->reason, REASON_COMPLETED) != 0 &&
-			  store_level(n->config.store) >= FEATURE_INTERRUPTIONS;
+	bool is_program = m->failure == FAILURE_PROGRAM;
+	bool has_failed = is_program && strcmp(m->reason, REASON_COMPLETED) != 0;
 	struct buf entry = {0};
 
 	if (!m->stays_off || !row->spec.run || row->end_gen >= row->gen)
@@ -68,10 +59,7 @@ bool node_leave_off(struct node *n, const struct store_vm *row, const struct pee
 		text_fit(move.reason, sizeof move.reason, m->reason);
 	memcpy(move.vm, row->spec.name, sizeof move.vm);
 	memcpy(want.name, row->spec.name, sizeof want.name);
-	if (has_failed) {
-		head.level = FEATURE_INTERRUPTIONS;
-		head.bodies++;
-	}
+	head.bodies += has_failed;
 	command_begin(&head, &entry);
 	if (has_failed)
 		add_failure(m, head.wall, &entry);

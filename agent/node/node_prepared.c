@@ -68,10 +68,9 @@ static void settle(struct node *n, struct prepared *p, enum prepared_state state
 
 /* ---- events ---- */
 
-/* An earlier release, after a rollback, would not know the slot's generation. */
 bool node_can_prepare(const struct node *n)
 {
-	return n->env.vm_describe && store_level(n->config.store) >= FEATURE_PREPARED_VMS;
+	return n->env.vm_describe != NULL;
 }
 
 void node_prepared_receive(struct node *n, const struct peer_prepare *request)
@@ -170,7 +169,7 @@ static bool is_useful(struct node *n, const struct prepared *p, const struct sto
 	if (row->owner == n->config.self)
 		return p->state != PREPARED_WANTED && (!i || i->state == INSTANCE_SAVING);
 	return row->gen == p->suspect_gen && is_requested(n, p) && !i && !migration_is_active(&row->migration) &&
-	       n->n_instances + (size_t)(p - n->prepared.v) < node_slots(n);
+	       n->n_instances + (size_t)(p - n->prepared.v) < SLOTS_MAX;
 }
 
 static void start(struct node *n, struct prepared *p, const struct store_vm *row)

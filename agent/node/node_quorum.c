@@ -67,14 +67,13 @@ const struct node_reach *node_reach(const struct node *n, node_id_t node)
 	return &n->leader_nodes[node].reach;
 }
 
-/* Returns whether the host @a and the member @b are linked. Before FEATURE_SICK_PARTS, nodes report no links. */
+/* Returns whether the host @a and the member @b are linked. */
 static enum promise_answer judge_link(const struct node *n, const struct survivors *s, node_id_t a, node_id_t b)
 {
 	const struct node_reach *from = node_reach(n, a), *to = node_reach(n, b);
 	usec_t changed_at = from->changed_at > to->changed_at ? from->changed_at : to->changed_at;
 
-	if ((from->reached & node_set_of(b) && (to->reached & node_set_of(a) || !(s->hosts & node_set_of(b)))) ||
-	    store_level(n->config.store) < FEATURE_SICK_PARTS)
+	if (from->reached & node_set_of(b) && (to->reached & node_set_of(a) || !(s->hosts & node_set_of(b))))
 		return PROMISE_YES;
 	if (!from->changed_at || (!to->changed_at && s->hosts & node_set_of(b)))
 		return PROMISE_UNVERIFIED;

@@ -246,6 +246,6 @@ void node_rehearsals_step(struct node *n)
 	if (t->vm[0] || now < t->not_before)
 		return;
 	t->not_before = now + TICK;
-	if (node_expects_rehearsals(n) && may_rehearse(n))
+	if (may_rehearse(n))
 		sweep(n, t, now);
 }

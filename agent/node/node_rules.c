@@ -149,8 +149,7 @@ static void read_spec(const struct node *n, const struct kind *k, const char *na
 {
 	struct buf packed = {0};
 	struct unpack u = {0};
-	bool is_stored = store_level(n->config.store) >= FEATURE_PLACEMENT &&
-			 store_resource_part(n->config.store, k->name, name, RESOURCE_SPEC, &packed) &&
+	bool is_stored = store_resource_part(n->config.store, k->name, name, RESOURCE_SPEC, &packed) &&
 			 store_unpack(&u, &packed);
 
 	if (k == &vm_kind)
@@ -226,7 +225,7 @@ static void relist(struct node *n, size_t n_kept)
 	r->n_vms = n->n_vms;
 	r->vms = xcalloc(n->n_vms + 1, sizeof *r->vms);
 	r->linked = xrealloc(r->linked, (n->n_vms + 1) * sizeof *r->linked);
-	if (n->n_vms > 2 * n_kept && store_level(n->config.store) >= FEATURE_PLACEMENT) /* one scan is cheaper */
+	if (n->n_vms > 2 * n_kept) /* one scan is cheaper */
 		store_resources_since(n->config.store, vm_kind.name, 0, visit_vm_cb, n);
 	for (size_t i = 0; i < n->n_vms; i++) {
 		const char *name = n->vms[i].spec.name;

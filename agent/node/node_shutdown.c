@@ -34,7 +34,7 @@ static usec_t own_timeout(const struct node *n, const char *vm)
 /* The leader enforces a site's deadline, but a node on battery may lose its leader. */
 usec_t node_shutdown_timeout(const struct node *n, const char *vm)
 {
-	usec_t timeout = store_level(n->config.store) < FEATURE_SHUTDOWN_TIMEOUT ? PREEMPT_WAIT : own_timeout(n, vm);
+	usec_t timeout = own_timeout(n, vm);
 	struct store_power site;
 
 	store_power(n->config.store, &site);
@@ -66,22 +66,17 @@ bool node_vm_is_stranded(struct node *n, const char *vm)
 	const struct store_vm *row = node_find_vm(n, vm);
 	const struct scheduler_view *view;
 
-	if (!row || !row->owner || !n->leader.leading || node_lease_is_fresh(n, row->owner) ||
-	    store_level(n->config.store) < FEATURE_CLAIMS)
+	if (!row || !row->owner || !n->leader.leading || node_lease_is_fresh(n, row->owner))
 		return false;
 	view = node_view_to_explain(n);
 	return scheduler_is_stranded(view, &view->vms[row - n->vms]);
 }
 
-static void add_record(struct node *n, const struct store_vm *row, struct command_vm_shutdown record,
-		       struct command_head *head, struct buf *bodies)
+static void add_record(const struct store_vm *row, struct command_vm_shutdown record, struct command_head *head,
+		       struct buf *bodies)
 {
-	if (store_level(n->config.store) < FEATURE_SHUTDOWN_TIMEOUT)
-		return;
 	memcpy(record.vm, row->spec.name, sizeof record.vm);
 	message_encode(&command_vm_shutdown_type, &record, bodies);
-	if (head->level < FEATURE_SHUTDOWN_TIMEOUT)
-		head->level = FEATURE_SHUTDOWN_TIMEOUT;
 	head->bodies++;
 }
 
@@ -101,7 +96,7 @@ void node_add_move(struct node *n, const struct store_vm *row, const struct comm
 	message_encode(&command_move_type, &c, bodies);
 	head->bodies++;
 	if (was_forced)
-		add_record(n, row, (struct command_vm_shutdown){.was_forced = true}, head, bodies);
+		add_record(row, (struct command_vm_shutdown){.was_forced = true}, head, bodies);
 }
 
 static void propose(struct node *n, const struct store_vm *row, const struct command_head *head, struct buf *bodies)
@@ -128,7 +123,7 @@ void node_shut_down(struct node *n, const struct store_vm *row, const char *reas
 	message_encode(&command_vm_end_type, &end, &bodies);
 	message_encode(&command_vm_restart_type, &restart, &bodies);
 	if (node_shutdown_timeout(n, row->spec.name) > timeout_max)
-		add_record(n, row, (struct command_vm_shutdown){.timeout = timeout_max}, &head, &bodies);
+		add_record(row, (struct command_vm_shutdown){.timeout = timeout_max}, &head, &bodies);
 	propose(n, row, &head, &bodies);
 }
 
@@ -159,8 +154,7 @@ void node_hurry_step(struct node *n, const struct scheduler_view *view)
 			struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader"};
 			struct buf bodies = {0};
 
-			add_record(n, &n->vms[i], (struct command_vm_shutdown){.timeout = PREEMPT_WAIT}, &head,
-				   &bodies);
+			add_record(&n->vms[i], (struct command_vm_shutdown){.timeout = PREEMPT_WAIT}, &head, &bodies);
 			propose(n, &n->vms[i], &head, &bodies);
 		}
 	}

@@ -5,16 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LEVEL_MORE_SLOTS 4 /* no program of before can come back, which would not watch them */
-
-size_t node_slots(const struct node *n)
-{
-	return store_level(n->config.store) >= LEVEL_MORE_SLOTS ? SLOTS_MAX : SLOTS_FIRST;
-}
-
 static bool find_free_slot(const struct node *n, size_t *ret)
 {
-	for (size_t i = 0; i < node_slots(n); i++) {
+	for (size_t i = 0; i < SLOTS_MAX; i++) {
 		const struct guard_slot *s = guard_slot(n->config.page, i);
 
 		if (s->vm[0] == '\0' && atomic_load(&s->state) == GUARD_FREE) {

@@ -104,8 +104,6 @@ void node_standbys_view(struct node *n, bool is_exact, struct scheduler_vm *vms)
 	const uint64_t *inputs;
 	struct vm_key *keys;
 
-	if (!node_expects_rehearsals(n))
-		return;
 	inputs = is_exact ? all_inputs(n) : NULL;
 	keys = xcalloc(n->n_vms + 1, sizeof *keys);
 	for (size_t i = 0; i < n->n_vms; i++) {

@@ -55,7 +55,7 @@ static void settled_cb(void *ctx, int status, const struct store_result *result)
 void node_timing_settle(struct node *n, const struct consensus_view *raft)
 {
 	const struct command_timing body = {TIMING_LAN, n->timing.applied.version};
-	struct command_head head = {.level = FEATURE_WITNESS, .actor = "leader", .bodies = 1};
+	struct command_head head = {.actor = "leader", .bodies = 1};
 	struct buf entry = {0};
 
 	if (n->timing.applied.state != TIMING_LEAVING_WAN)

@@ -23,8 +23,8 @@ const struct store_unreliable *node_unreliable(const struct node *n, node_id_t n
 {
 	const struct store_unreliable *verdict = NULL;
 
-	for (int cause = 0; cause < UNRELIABLE_CAUSES && !verdict; cause++)
-		verdict = node_verdict(n, node, (enum unreliable_cause)cause);
+	for (enum unreliable_cause cause = 0; cause < UNRELIABLE_CAUSES && !verdict; cause++)
+		verdict = node_verdict(n, node, cause);
 	return verdict;
 }
 
@@ -35,7 +35,7 @@ static void recorded_cb(void *, int, const struct store_result *)
 
 static void begin_entry(const struct node *n, const char *actor, struct buf *ret)
 {
-	struct command_head head = {.level = FEATURE_TAKEOVER_WAIT, .wall = n->env.wall(n->env.ctx), .bodies = 1};
+	struct command_head head = {.wall = n->env.wall(n->env.ctx), .bodies = 1};
 
 	text_fit(head.actor, sizeof head.actor, actor);
 	command_begin(&head, ret);
@@ -45,7 +45,7 @@ void node_record_standing(struct node *n, const struct message_type *type, const
 {
 	struct buf entry = {0};
 
-	if (!node_leads(n) || store_level(n->config.store) < FEATURE_TAKEOVER_WAIT)
+	if (!node_leads(n))
 		return;
 	begin_entry(n, "leader", &entry);
 	message_encode(type, command, &entry);
@@ -73,8 +73,8 @@ void node_judge_unreliable(struct node *n, node_id_t node, enum unreliable_cause
 /* An administrator who moves a VM to such a node, perhaps to test a repair, is not overruled. */
 static bool was_sent_there(const struct node *n, const struct store_vm *row)
 {
-	for (int cause = 0; cause < UNRELIABLE_CAUSES; cause++) {
-		const struct store_unreliable *verdict = node_verdict(n, row->owner, (enum unreliable_cause)cause);
+	for (enum unreliable_cause cause = 0; cause < UNRELIABLE_CAUSES; cause++) {
+		const struct store_unreliable *verdict = node_verdict(n, row->owner, cause);
 
 		if (verdict && row->migration.started <= verdict->term.since)
 			return false;

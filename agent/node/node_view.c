@@ -209,7 +209,7 @@ void node_view(struct node *n, const struct consensus_view *raft, struct schedul
 	*ret = (struct scheduler_view){.now = now_of(n),
 				       .n_nodes = view_nodes(n, raft, *ret_nodes),
 				       .nodes = *ret_nodes,
-				       .guests_max = node_slots(n)};
+				       .guests_max = SLOTS_MAX};
 	node_disks_view(n, ret);
 	for (size_t i = 0; i < n->n_vms; i++)
 		(*ret_vms)[i] = view_vm(n, raft, &n->vms[i], ret->now);

@@ -236,7 +236,7 @@ static bool can_wait(const struct node *n, const struct scheduler_view *view, co
 {
 	const struct store_vm *row = v->vm[0] ? node_find_vm(n, v->vm) : NULL;
 
-	if (store_level(n->config.store) < FEATURE_KEPT_REPLICAS || v->filling || (row && row->spec.run))
+	if (v->filling || (row && row->spec.run))
 		return false;
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		const struct store_replica *r = store_volume_on(v, view->nodes[i].node);
@@ -345,7 +345,7 @@ static uint32_t add_takeover(const struct node *n, size_t i, node_id_t to, bool 
 	memcpy(c.id, v->id, sizeof c.id);
 	(void)snprintf(c.reason, sizeof c.reason, "%s%s", reason, c.silent ? "; without the unreachable replicas" : "");
 	if (node_is_rollback_start(v, &c))
-		return node_add_rollback_start(n, v, c, bodies);
+		return node_add_rollback_start(v, c, bodies);
 	message_encode(&command_volume_takeover_type, &c, bodies);
 	return 1;
 }
@@ -529,7 +529,7 @@ static bool report_broken(struct node *n, const struct scheduler_view *view, siz
 			continue;
 		memcpy(c.id, v->id, sizeof c.id);
 		memcpy(c.replica, r->replica, sizeof c.replica);
-		message_encode(command_volume_report_at(store_level(n->config.store)), &c, &bodies);
+		message_encode(&command_volume_report_type, &c, &bodies);
 		submit(n, i, &bodies, 1);
 		return true;
 	}

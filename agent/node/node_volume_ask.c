@@ -318,7 +318,7 @@ void node_volume_problem(struct node *n, const struct store_volume *v, char ret[
 		describe_replicas(n, v, &s, ret);
 }
 
-/* Disks are sparse, and none shall find its room taken. A node of an older release tells only what is free now. */
+/* Disks are sparse, and none shall find its room taken. Without @disk_room, only what is free now is known. */
 uint64_t node_unpromised(const struct leader_node *l)
 {
 	uint64_t room = l->info.disk_room / 100 * l->info.overcommit;

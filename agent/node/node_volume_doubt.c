@@ -18,7 +18,7 @@ static void doubt_unopened(struct scheduler_disk *d)
 		d->replicas[i].broken |= d->replicas[i].closed && d->replicas[i].node != d->primary;
 }
 
-/* Its engine has it open in the incarnation that the store knows. Old engines report no incarnation. */
+/* Its engine has it open in the incarnation that the store knows. */
 static bool is_confirmed(const struct node *n, const struct store_volume *v, const struct scheduler_replica *r)
 {
 	uint64_t told = node_told_incarnation(n, r->node, v->id);
@@ -46,8 +46,7 @@ void node_doubt_replicas(const struct node *n, const struct store_volume *v, str
 			d->replicas[i].is_abandoned = true;
 	if (!node_lease_is_fresh(n, d->primary))
 		doubt_unopened(d);
-	if (store_level(n->config.store) >= FEATURE_KEPT_REPLICAS)
-		doubt_unreported(n, v, d);
+	doubt_unreported(n, v, d);
 	node_prefer_newest(n, v, d);
 }
 
@@ -111,8 +110,7 @@ static bool is_unwritten(const struct store_volume *v)
 }
 
 /* The primary gets an incarnation that it cannot have, so that it never leads beside @heir. */
-static uint32_t add_heir(const struct node *n, const struct store_volume *v, const struct store_replica *heir,
-			 struct buf *bodies)
+static uint32_t add_heir(const struct store_volume *v, const struct store_replica *heir, struct buf *bodies)
 {
 	struct command_volume_change add = {.kind = CHANGE_ADD,
 					    .from = v->primary,
@@ -124,7 +122,7 @@ static uint32_t add_heir(const struct node *n, const struct store_volume *v, con
 	memcpy(add.id, v->id, sizeof add.id);
 	memcpy(report.id, v->id, sizeof report.id);
 	message_encode(&command_volume_change_type, &add, bodies);
-	message_encode(command_volume_report_at(store_level(n->config.store)), &report, bodies);
+	message_encode(&command_volume_report_type, &report, bodies);
 	return 2;
 }
 
@@ -147,7 +145,7 @@ uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view
 			continue;
 		(void)node_told_find(n, r->node, v->id, &s);
 		if (s.partial && s.incarnation == r->reported && r->room >= v->size)
-			return add_heir(n, v, r, bodies);
+			return add_heir(v, r, bodies);
 		has_candidate = true;
 	}
 	join.node = has_candidate || !is_disk_dead ? 0 : scheduler_substitute(view, &n->disk_views[v - n->volumes]);

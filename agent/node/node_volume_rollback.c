@@ -45,23 +45,23 @@ static bool may_rejoin(const struct store_volume *v, const struct store_replica 
 	       primary->active_epoch == primary->promised_epoch && r->opening.promised_epoch <= primary->promised_epoch;
 }
 
-static uint32_t add_report(const struct node *n, struct command_volume_report report, struct buf *bodies)
+static uint32_t add_report(struct command_volume_report report, struct buf *bodies)
 {
-	message_encode(command_volume_report_at(store_level(n->config.store)), &report, bodies);
+	message_encode(&command_volume_report_type, &report, bodies);
 	return 1;
 }
 
 /* After the COLD, which has left @r out of sync. */
-static uint32_t add_verdict(const struct node *n, const struct store_volume *v, const struct store_replica *r,
+static uint32_t add_verdict(const struct store_volume *v, const struct store_replica *r,
 			    const struct store_opening *primary, struct buf *bodies)
 {
 	struct command_volume_report again = store_report_for(v, r, r->reported);
 
 	if (!may_rejoin(v, r, primary))
-		return add_report(n, store_report_for(v, r, STORE_KEPT), bodies);
+		return add_report(store_report_for(v, r, STORE_KEPT), bodies);
 	again.found = (struct engine_found){
 		.known = true, .active_epoch = r->opening.active_epoch, .promised_epoch = r->opening.promised_epoch};
-	return store_replica_lost_power(r) ? add_report(n, again, bodies) : 0;
+	return store_replica_lost_power(r) ? add_report(again, bodies) : 0;
 }
 
 bool node_is_rollback_start(const struct store_volume *v, const struct command_volume_takeover *c)
@@ -74,19 +74,18 @@ bool node_is_rollback_start(const struct store_volume *v, const struct command_v
 /* No other member may be in sync in the epoch of the COLD, or the row would vouch for its *active* from the forgotten
  * epoch of that number (V22). The entry therefore withdraws their REPORTs, also those still in flight, and the COLD
  * passes over them as over unreachable members. */
-uint32_t node_add_rollback_start(const struct node *n, const struct store_volume *v,
-				 struct command_volume_takeover cold, struct buf *bodies)
+uint32_t node_add_rollback_start(const struct store_volume *v, struct command_volume_takeover cold, struct buf *bodies)
 {
 	const struct store_replica *primary = store_volume_on(v, cold.node), *end = v->members + v->n_members;
 	uint32_t count = 1;
 
 	for (const struct store_replica *r = v->members; r < end; r++)
 		if (r != primary && r->in_sync && !r->leaving && !r->lost)
-			count += add_report(n, store_report_for(v, r, r->incarnation), bodies);
+			count += add_report(store_report_for(v, r, r->incarnation), bodies);
 	cold.silent = true;
 	message_encode(&command_volume_takeover_type, &cold, bodies);
 	for (const struct store_replica *r = v->members; r < end; r++)
 		if (r != primary && !r->leaving && !store_replica_is_kept(r))
-			count += add_verdict(n, v, r, &primary->opening, bodies);
+			count += add_verdict(v, r, &primary->opening, bodies);
 	return count;
 }

@@ -13,8 +13,7 @@ bool node_is_rollback_start(const struct store_volume *v, const struct command_v
 
 /* Append @cold, with the REPORTs that leave only its primary in sync and keep replicas. Returns the number of bodies.
  */
-uint32_t node_add_rollback_start(const struct node *n, const struct store_volume *v,
-				 struct command_volume_takeover cold, struct buf *bodies);
+uint32_t node_add_rollback_start(const struct store_volume *v, struct command_volume_takeover cold, struct buf *bodies);
 
 /* The primary has yet to raise the epoch above its files'. A new member could prevent that. */
 bool node_is_catching_up(const struct store_volume *v);

@@ -119,8 +119,7 @@ static void logged_cb(void *ctx, int status, const struct store_result *result)
 
 static void log_role(struct node *n, const struct store_node *row, const char *text)
 {
-	struct command_head head = {
-		.level = FEATURE_NODE_HEALTH, .wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 1};
+	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 1};
 	struct command_node_event event;
 	struct buf entry = {0};
 
@@ -153,7 +152,7 @@ static unsigned voters_wanted(const struct node *n)
 
 static bool would_spread(const struct node *n, const struct voters *v)
 {
-	return v->spare && v->linked == v->count && store_level(n->config.store) >= FEATURE_LINKS &&
+	return v->spare && v->linked == v->count &&
 	       voters_in_zone(n, v, v->spare) > voters_in_zone(n, v, v->standby) + 1;
 }
 
@@ -163,8 +162,6 @@ static bool replace_voter(struct node *n, const struct consensus_view *raft)
 
 	if (v.standby && v.count < n->config.voters_max)
 		return consensus_set_voter(n->config.consensus, v.standby->node, true);
-	if (store_level(n->config.store) < FEATURE_MEMBERS)
-		return false;
 	if (v.outgoing && v.outgoing->node == n->config.self)
 		return false; /* its drain passes the leadership on */
 	if (v.count > voters_wanted(n))
@@ -179,9 +176,6 @@ static bool follow_departures(struct node *n, const struct consensus_view *raft)
 	const struct store_node *demoted = row_of(n, node_departure_demotes(n, raft));
 	const struct store_node *restored = row_of(n, node_departure_restores(n, raft, voters_wanted(n)));
 
-	if (store_level(n->config.store) <
-	    FEATURE_DEPARTURES) /* earlier releases crash as the only voter with standbys */
-		return false;
 	if (demoted && consensus_set_voter(n->config.consensus, demoted->node, false))
 		log_role(n, demoted, "is not a voter for now, so that the quorum does not depend on a drained node");
 	else if (!demoted && restored && consensus_restore_voter(n->config.consensus, restored->node))

@@ -139,7 +139,7 @@ void pki_exchange(struct pki *p, usec_t now)
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		struct pki_peer *peer = &p->peers[node];
 
-		if (!net_peer_is_up(net, node) || net_peer_level(net, node) < FEATURE_PKI)
+		if (!net_peer_is_up(net, node))
 			continue;
 		if (!peer->is_told && !net_peer_is_witness(net, node))
 			peer->is_told = net_peer_send(net, node, p->report.data, p->report.len) == 0;

@@ -166,8 +166,7 @@ static void proposed_cb(void *ctx, int status, const struct store_result *result
 
 static void propose(struct pki *p, const struct store_pki *next, const char *event)
 {
-	const struct command_head head = {
-		.level = FEATURE_PKI, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
+	const struct command_head head = {.wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct buf before = {0}, after = {0}, entry = {0};
 
 	store_pki_encode(&p->record, &before);

@@ -249,7 +249,7 @@ void pki_step(struct pki *p)
 		return;
 	if (!p->config.is_witness)
 		follow_store(p);
-	if (!p->config.is_witness && node_leads(p->links.node) && store_level(p->links.store) >= FEATURE_PKI)
+	if (!p->config.is_witness && node_leads(p->links.node))
 		pki_lead(p);
 	pki_exchange(p, now);
 	update_files(p, now);

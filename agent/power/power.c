@@ -134,7 +134,7 @@ static void proposed_cb(void *ctx, int, const struct store_result *)
 
 static void lead(struct power *p)
 {
-	struct command_head head = {.level = FEATURE_POWER, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
+	struct command_head head = {.wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct power_change c = {.record = p->record};
 	struct buf entry = {0};
 	struct power_view view;

@@ -100,7 +100,7 @@ void power_update_permit(struct power *p, uint64_t revision, const char *wait);
 /* End the operation with @state. The text becomes its outcome and an event. */
 void power_end(struct power_change *c, enum power_state state, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 
-/* Append @c as one body of a log entry that requires FEATURE_POWER. */
+/* Append @c as one body of a log entry. */
 void power_encode(const struct power_change *c, struct buf *ret);
 
 static inline uint64_t power_node_bit(node_id_t node)

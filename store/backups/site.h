@@ -104,8 +104,8 @@ struct command_site_drop {
 /* site_vm_type encodes a row without its request. */
 extern const struct message_type command_site_put_type, command_site_ask_type, command_site_drop_type, site_vm_type;
 
-/* [any] One of the two types with a row, without the later fields that @message leaves empty. Nodes of earlier releases
- * stop at fields that they do not know. */
+/* [any] One of the two types with a row, without the later fields that @message leaves empty. The stored
+ * bytes are part of the state's hash. */
 struct message_type site_trim(const struct message_type *type, const void *message);
 /* [any] */
 void site_put_encode(const struct command_site_put *put, struct buf *ret);

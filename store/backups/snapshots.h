@@ -18,7 +18,7 @@ struct snapshot_copy {
 };
 
 /* The numbers are in the log. */
-enum snapshot_action : uint32_t {
+enum snapshot_action {
 	SNAPSHOT_SET,     /* @copies are complete, and replace the list */
 	SNAPSHOT_RELEASE, /* nothing is left to clean up; the repository has no owner until the next claim */
 	SNAPSHOT_DROP,    /* forget the repository, so that the nodes erase it */
@@ -28,7 +28,7 @@ enum snapshot_action : uint32_t {
 struct command_snapshot_copies {
 	char uuid[UUID_BYTES];
 	uint64_t gen;
-	enum snapshot_action action;
+	uint32_t action; /* enum snapshot_action or enum former_action */
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
 };
 

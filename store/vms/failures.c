@@ -16,14 +16,6 @@ static const struct message_field runs[] = {F(STR, vm), F(U64, gen), F(BOOL, is_
 const struct message_type command_vm_runs_type = {COMMAND_VM_RUNS, "command_vm_runs", sizeof(struct command_vm_runs),
 						  ARRAY_LEN(runs), runs};
 
-void command_vm_failed_encode(const struct command_vm_failed *c, struct buf *ret)
-{
-	struct message_type type = command_vm_failed_type;
-
-	type.n_fields -= c->code == FAILURE_UNCODED;
-	message_encode(&type, c, ret);
-}
-
 static uint64_t bit_of(uint32_t node)
 {
 	CHECK(node >= 1 && node <= NODES_MAX);

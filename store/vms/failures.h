@@ -36,9 +36,6 @@ struct command_vm_runs {
 
 extern const struct message_type command_vm_failed_type, command_vm_runs_type;
 
-/* [any] Without a code, earlier releases can read it. */
-void command_vm_failed_encode(const struct command_vm_failed *c, struct buf *ret);
-
 /* [loop] The VM that failed on @node, and the reason. False: the node is not failing. */
 bool store_failure_cause(struct store *s, uint32_t node, char ret[FAILURE_CAUSE_BYTES]);
 

@@ -48,8 +48,7 @@ void sim_check_movable(struct world *w, unsigned node)
 	const struct node *n = w->hosts[node].node;
 
 	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++)
-		if (vm->owner && !vm->movable && store_level(w->hosts[node].store) >= FEATURE_FIRST_STARTS &&
-		    *sim_resumed(w, vm->spec.name) < vm->gen)
+		if (vm->owner && !vm->movable && *sim_resumed(w, vm->spec.name) < vm->gen)
 			sim_violate(w, "P6", "%s is not movable, but generation %llu has never started", vm->spec.name,
 				    (unsigned long long)vm->gen);
 }

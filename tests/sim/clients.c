@@ -6,8 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CLIENTS              3
-#define SIM_RECORDED_FOLDERS 30000
+#define CLIENTS 3
 
 static struct op *op_new(struct world *w, uint64_t session, uint64_t num)
 {
@@ -159,11 +158,8 @@ static void found(struct world *w)
 {
 	struct op *o = op_new(w, 99, 1);
 	struct command_genesis g = {.cluster = "sim", .name = "sim"};
-	/* The records of outages would shift the rare histories that planted.seeds has of these seeds. */
-	uint32_t last = w->folders && w->seed < SIM_RECORDED_FOLDERS ? FEATURE_TAKEOVER_WAIT - 1 : CLUSTER_LEVEL;
 
-	for (uint32_t level = 2; (SIM_NODES > 3 || w->folders || w->late || w->migrates || w->witness) && level <= last;
-	     level++)
+	for (uint32_t level = 2; level <= CLUSTER_LEVEL; level++)
 		message_encode(&command_level_type, &(struct command_level){level}, &o->bodies);
 	message_encode(&command_genesis_type, &g, &o->bodies);
 	for (unsigned n = 1; n <= SIM_NODES; n++) {

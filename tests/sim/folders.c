@@ -190,7 +190,7 @@ static void end_guests(struct world *w, struct host *h)
 
 static bool can_renew(const struct host *h)
 {
-	return h->agent_up && node_leads(h->node) && store_level(h->store) >= 2;
+	return h->agent_up && node_leads(h->node) && !store_awaits_level(h->store);
 }
 
 static uint64_t server_known(const struct host *h, node_id_t node)
@@ -211,8 +211,7 @@ static void hello_of(const struct host *h, unsigned to, struct peer_hello *ret)
 static void renew(struct world *w, struct host *h, node_id_t node, uint64_t start, bool keeps)
 {
 	struct command_node_renew c = {.node = node, .start = start, .keeps = keeps};
-	const struct command_head head = {
-		.level = 2, .wall = 1700000000 * USEC_PER_SEC + w->now, .actor = "leader", .bodies = 1};
+	const struct command_head head = {.wall = 1700000000 * USEC_PER_SEC + w->now, .actor = "leader", .bodies = 1};
 	struct buf entry = {0};
 
 	c.server = server_known(h, node);

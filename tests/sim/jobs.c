@@ -56,7 +56,7 @@ static struct host *leader(struct world *w)
  * an avoided node. */
 static void create(struct world *w, unsigned number)
 {
-	struct command_head head = {.level = FEATURE_RESOURCES, .wall = wall(w), .bodies = 1 + (number == 0)};
+	struct command_head head = {.wall = wall(w), .bodies = 1 + (number == 0)};
 	struct command_job_update assignment = {.action = JOB_ASSIGN, .node = leader(w)->id};
 	struct command_job_create c = {.kind = "image-download"};
 	struct buf entry = {0};
@@ -75,7 +75,7 @@ static void create(struct world *w, unsigned number)
 /* The image's size records which attempt added it. */
 static void report(struct world *w, struct host *to, const struct store_job *job, enum job_action action)
 {
-	struct command_head head = {.level = FEATURE_RESOURCES, .wall = wall(w), .bodies = 1 + (action == JOB_SUCCEED)};
+	struct command_head head = {.wall = wall(w), .bodies = 1 + (action == JOB_SUCCEED)};
 	struct command_image_add add = {.size = job->attempt, .format = "raw", .copies = 1, .node = job->node};
 	struct command_job_update update = {.action = action, .attempt = job->attempt};
 	struct buf entry = {0};

@@ -139,7 +139,7 @@ void sim_migrations_check(struct world *w)
 
 static void request(struct world *w, struct host *h)
 {
-	struct command_head head = {.level = FEATURE_MIGRATION, .bodies = 1};
+	struct command_head head = {.bodies = 1};
 	struct command_migration_begin begin = {.target = 1 + (uint32_t)sim_random(w, SIM_NODES)};
 	size_t n;
 	const struct store_vm *rows = node_vms(h->node, &n),

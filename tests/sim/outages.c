@@ -62,7 +62,7 @@ static void propose(struct world *w, const struct message_type *type, const void
 {
 	struct buf entry = {0};
 
-	command_begin(&(struct command_head){.level = FEATURE_TAKEOVER_WAIT, .actor = "client", .bodies = 1}, &entry);
+	command_begin(&(struct command_head){.actor = "client", .bodies = 1}, &entry);
 	message_encode(type, body, &entry);
 	if (!sim_leader(w) || consensus_propose(sim_leader(w)->consensus, entry.data, entry.len, sim_ignore, NULL) < 0)
 		sim_violate(w, "P6", "there is no leader between the faults");

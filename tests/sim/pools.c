@@ -37,7 +37,7 @@ void sim_pools_info(const struct world *w, const struct host *h, struct peer_nod
 static struct host *leader_of(struct world *w)
 {
 	for (struct host *h = &w->hosts[1]; h <= &w->hosts[SIM_NODES]; h++)
-		if (h->agent_up && !h->hung && node_leads(h->node) && store_level(h->store) >= FEATURE_POOLS)
+		if (h->agent_up && !h->hung && node_leads(h->node) && !store_awaits_level(h->store))
 			return h;
 	return NULL;
 }
@@ -47,7 +47,7 @@ static void submit(struct world *w, struct buf *bodies, uint32_t n)
 	struct host *leader = leader_of(w);
 	struct buf entry = {0};
 
-	command_begin(&(struct command_head){.level = FEATURE_POOLS, .actor = "pools", .bodies = n}, &entry);
+	command_begin(&(struct command_head){.actor = "pools", .bodies = n}, &entry);
 	buf_append(&entry, bodies->data, bodies->len);
 	if (leader && consensus_propose(leader->consensus, entry.data, entry.len, sim_ignore, NULL) < 0)
 		sim_log(w, "node %u cannot propose a change to a volume", leader->id);

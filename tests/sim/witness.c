@@ -33,7 +33,7 @@ struct host *sim_leader(struct world *w)
 
 static void set_profile(struct world *w, enum timing_state state)
 {
-	const struct command_head head = {.level = FEATURE_WITNESS, .actor = "client", .bodies = 1};
+	const struct command_head head = {.actor = "client", .bodies = 1};
 	struct host *h = sim_leader(w);
 	struct buf entry = {0};
 

@@ -209,8 +209,8 @@ struct world {
 	uint64_t disks_seen;        /* index up to which their rows were looked at */
 	struct sim_volume *volumes; /* one per VM, or NULL */
 	struct sim_engine engines[SIM_NODES + 1];
-	bool late;     /* runs at the current level, and ends with the power cuts of late.c */
-	bool migrates; /* runs at the current level, with migrations.c */
+	bool late;     /* ends with the power cuts of late.c */
+	bool migrates; /* runs migrations.c */
 	bool prepares;
 	unsigned appends_to_cut;     /* of the only voter, until it loses power; 0: never */
 	bool departs;                /* with departures.c */

@@ -47,7 +47,7 @@ static int set_up(void **)
 {
 	for (node_id_t n = 1; n <= NODES; n++) {
 		self_init(&node[n], n);
-		node[n].level = FEATURE_MEMBERS;
+		node[n].level = CLUSTER_LEVEL;
 		for (node_id_t other = 1; other <= NODES; other++)
 			self_member(&node[n], other, other == n ? NULL : "address");
 		self_begin(&node[n], true, ++starts);

@@ -198,6 +198,7 @@ int set_up(void **)
 	done = NULL;
 	failing = 0;
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
+	rise_to_current(&f);
 	assert_int_equal(apply(&f, &command_genesis_type, &g), 0);
 	for (uint32_t i = 1; i <= NODES; i++) {
 		struct command_node_add add = {.node = i, .role = "node"};
@@ -246,8 +247,6 @@ void run_without_reports(usec_t time)
 
 void move_to_pool(void)
 {
-	for (uint32_t level = store_level(f.s) + 1; level <= FEATURE_POOLS; level++)
-		assert_int_equal(apply(&f, &command_level_type, &(struct command_level){level}), 0);
 	assert_int_equal(apply(&f, &command_volume_pool_type, &(struct command_volume_pool){"disk", "hdd"}), 0);
 	for (node_id_t node = 1; node <= 2; node++) {
 		struct command_volume_report c = {.id = ID, .node = node, .incarnation = node + 100, .pool = "hdd"};

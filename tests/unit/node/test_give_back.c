@@ -133,6 +133,7 @@ static int set_up(void **)
 	ready = false;
 	starts = reports = presses = kills = 0;
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
+	rise_to_current(&f);
 	assert_int_equal(apply(&f, &command_genesis_type, &g), 0);
 	for (uint32_t i = 1; i <= 2; i++) {
 		struct command_node_add add = {.node = i, .role = "node"};
@@ -259,8 +260,6 @@ static void a_failover_is_announced_once_it_is_armed(void **)
 	struct command_movable movable = {.vm = "a", .mver = n->vms[0].mver};
 	struct command_want_movable want = {.vm = "a"};
 
-	while (store_level(f.s) < FEATURE_FAILURES)
-		assert_int_equal(apply(&f, &command_level_type, &(struct command_level){store_level(f.s) + 1}), 0);
 	assert_int_equal(apply(&f, &command_want_movable_type, &want), 0);
 	assert_int_equal(apply(&f, &command_movable_type, &movable), 0);
 	want.want = movable.movable = true;

@@ -118,6 +118,7 @@ static int set_up(void **)
 	struct command_node_add add = {.node = 1, .role = "node", .name = "n1", .address = "127.0.0.1:7443"};
 
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
+	rise_to_current(&f);
 	assert_int_equal(apply(&f, &command_genesis_type, &g), 0);
 	return apply(&f, &command_node_add_type, &add);
 }

@@ -84,8 +84,6 @@ static void what_is_kept_outlives_its_nodes_absence(void **)
 /* Both replicas lose power. Only the primary returns, and nothing uses the volume. */
 static void power_cut(void)
 {
-	for (struct command_level l = {2}; l.level <= FEATURE_KEPT_REPLICAS; l.level++)
-		assert_int_equal(apply(&f, &command_level_type, &l), 0);
 	rebooted[1] = rebooted[2] = true;
 	up[2] = false;
 	report(1, 201);
@@ -115,8 +113,6 @@ static void unused_volume_resumes_after_replace_after(void **)
 /* To start a VM on 2 would put 1 out of sync, and the cold start after their reports would keep it. */
 static void no_takeover_before_any_report(void **)
 {
-	for (struct command_level l = {2}; l.level <= FEATURE_KEPT_REPLICAS; l.level++)
-		assert_int_equal(apply(&f, &command_level_type, &l), 0);
 	rebooted[1] = true;
 	turn();
 	assert_int_equal(scheduler_lead(&n->disk_views[0], 2), MEMBER_TAKEOVER);

@@ -178,7 +178,7 @@ static void start_agent(void)
 	n->lease.accepted = true;
 }
 
-static int set_up_at(uint32_t level)
+static int set_up(void **)
 {
 	const struct command_vm_put vm = {.name = "a",
 					  .vcpus = 1,
@@ -195,8 +195,7 @@ static int set_up_at(uint32_t level)
 	has_lease = is_served = true;
 	effects[0] = '\0';
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
-	for (uint32_t i = 2; i <= level; i++)
-		assert_int_equal(apply(&f, &command_level_type, &(struct command_level){i}), 0);
+	rise_to_current(&f);
 	assert_int_equal(apply(&f, &command_genesis_type, &(struct command_genesis){.cluster = "c1", .name = "k"}), 0);
 	for (uint32_t i = 1; i <= 3; i++) {
 		struct command_node_add add = {.node = i, .role = "node"};
@@ -210,16 +209,6 @@ static int set_up_at(uint32_t level)
 	after(0);
 	move_to(1);
 	return 0;
-}
-
-static int set_up(void **)
-{
-	return set_up_at(CLUSTER_LEVEL);
-}
-
-static int set_up_mixed(void **)
-{
-	return set_up_at(FEATURE_PREPARED_VMS - 1);
 }
 
 static int tear_down(void **)
@@ -403,12 +392,6 @@ static void other_vms_start_as_usual(void **)
 	expect("save start");
 }
 
-static void nothing_is_prepared_while_a_rollback_is_possible(void **)
-{
-	request();
-	expect("");
-}
-
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -427,8 +410,6 @@ int main(void)
 		T(false_alarms_become_rare),
 		T(it_is_not_created_after_the_requests_have_ended),
 		T(other_vms_start_as_usual),
-		cmocka_unit_test_setup_teardown(nothing_is_prepared_while_a_rollback_is_possible, set_up_mixed,
-						tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -96,6 +96,7 @@ static int set_up(void **)
 	now = 1000 * USEC_PER_SEC;
 	unserved = "";
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
+	rise_to_current(&f);
 	assert_int_equal(apply(&f, &command_genesis_type, &genesis), 0);
 	assert_int_equal(apply(&f, &command_node_add_type, &add), 0);
 	for (unsigned i = 0; i < VMS; i++)

@@ -27,3 +27,9 @@ int apply(struct fixture *f, const struct message_type *t, const void *body)
 {
 	return apply_all(f, &(struct body){t, body}, 1);
 }
+
+void rise_to_current(struct fixture *f)
+{
+	while (store_level(f->s) < CLUSTER_LEVEL)
+		CHECK(apply(f, &command_level_type, &(struct command_level){store_level(f->s) + 1}) == 0);
+}

@@ -23,4 +23,7 @@ int apply_all(struct fixture *f, const struct body *bodies, uint32_t n);
 /* The same of one body. */
 int apply(struct fixture *f, const struct message_type *t, const void *body);
 
+/* Raise the store to the level of a new cluster. */
+void rise_to_current(struct fixture *f);
+
 #endif

@@ -98,25 +98,12 @@ static void a_code_decides_instead_of_the_text(void **)
 		assert_false(blames_at(FEATURE_FAILURE_CODES, code, "any other words"));
 }
 
-static void the_previous_release_reads_a_failure_without_a_code(void **)
-{
-	struct message_type previous = command_vm_failed_type;
-	struct command_vm_failed c = {.vm = "a"};
-	struct buf encoded = {0};
-
-	previous.n_fields = 4;
-	command_vm_failed_encode(&c, &encoded);
-	assert_int_equal(message_decode_whole(&previous, encoded.data, encoded.len, &c, NULL), 0);
-	buf_free(&encoded);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(crashes_count),
 		cmocka_unit_test(failures_of_the_workload_do_not),
 		cmocka_unit_test(a_code_decides_instead_of_the_text),
-		cmocka_unit_test(the_previous_release_reads_a_failure_without_a_code),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
