@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The restore of an aged backup from a distant bucket, beside Kedge 0.9.8 and restic.
+"""The restore of an aged backup from a distant bucket, beside the previous release and restic.
 
 After the first backup, each of 24 points changes a random tenth of the image's blocks. Half of them are random, and
 half compress. The *data* is the size of a new backup of the final image. All three programs restore the same point
@@ -25,7 +25,7 @@ backup = importlib.import_module("backup")
 measure = importlib.import_module("measure")
 supervisor = importlib.import_module("supervisor")
 stores = importlib.import_module("stores")
-first_release = importlib.import_module("first_release")
+previous = importlib.import_module("previous")
 wan = importlib.import_module("wan")
 
 POINTS = measure.scaled(24, 2)
@@ -75,7 +75,7 @@ def main() -> int:
         link.is_slow, minio.url, r.location["url"] = True, link.url, link.url
         sides: dict[str, Callable[[], float]] = {
             "now": lambda: with_kedge(image, r, build),
-            "0.9.8": lambda: with_kedge(image, r, first_release.folder(first_release.LEVEL_19)),
+            "previous": lambda: with_kedge(image, r, previous.builds()["previous"]),
             "restic": lambda: with_restic(image, r, minio)}
         seen: dict[str, list[tuple[float, int, int]]] = {name: [] for name in sides}
         for name in list(sides) * args.rounds:
@@ -84,7 +84,7 @@ def main() -> int:
     medians = {name: [statistics.median(column) for column in zip(*rounds)] for name, rounds in seen.items()}
     print(f"{args.size} MiB, {data / (1 << 20):.0f} MiB of data, {args.link:g} Mbit/s")
     for name, (seconds, downloaded, requests) in medians.items():
-        print(f"{name:8}{seconds:6.1f} s, {downloaded / data:.2f} times the data in {requests:.0f} requests")
+        print(f"{name:9}{seconds:6.1f} s, {downloaded / data:.2f} times the data in {requests:.0f} requests")
     seconds, downloaded, _ = medians["now"]
     wan.report("downloaded / data", downloaded / data)
     wan.report("share of the link that is used", downloaded / seconds / link.bytes_per_s)

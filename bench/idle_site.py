@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The requests and the lag of ten idle VMs at `rpo: 5s`, beside those of Kedge 0.9.8, which has no heartbeats.
+"""The requests and the lag of ten idle VMs at `rpo: 5s`, beside those of the previous release.
 
 Two clusters reach MinIO through a relay each, which adds 50 ms to a round trip. The VMs are stopped. The requests
 are those of both sites, including the checks for new points at the default interval."""
@@ -20,7 +20,7 @@ sys.path[:0] = [str(HERE / "lib"), str(HERE.parent / "tests" / "cluster"),
                 str(HERE.parent / "tests" / "features" / "backup")]
 measure = importlib.import_module("measure")
 harness = importlib.import_module("harness")
-first_release = importlib.import_module("first_release")
+previous_release = importlib.import_module("previous_release")
 stand_ins = importlib.import_module("stand_ins")
 replicated = importlib.import_module("replicated")
 wan = importlib.import_module("wan")
@@ -29,9 +29,9 @@ VMS = [f"vm{i}" for i in range(measure.scaled(10, 1))]
 DAY_S = 86400
 
 
-def open_site(name: str, nodes: int, is_earlier: bool) -> Any:
-    if is_earlier:
-        return type("Earlier", (first_release.Cluster, harness.NoGuests), {})(nodes, name, first_release.LEVEL_19)
+def open_site(name: str, nodes: int, is_previous: bool) -> Any:
+    if is_previous:
+        return type("Previous", (previous_release.Cluster, harness.NoGuests), {})(nodes, name)
     return harness.NoGuests(nodes, name=name)
 
 
@@ -47,12 +47,12 @@ def protect(pair: Any) -> None:
         pair.await_current(vm, pair.a)
 
 
-def observe(name: str, args: argparse.Namespace, is_earlier: bool) -> list[float]:
+def observe(name: str, args: argparse.Namespace, is_previous: bool) -> list[float]:
     """The requests per day, and the median lag at each site."""
     with contextlib.ExitStack() as stack:
         minio = replicated.stores.Minio()
         stack.callback(minio.close)
-        sites = [stack.enter_context(open_site("bench-" + site, args.nodes, is_earlier)) for site in "ab"]
+        sites = [stack.enter_context(open_site("bench-" + site, args.nodes, is_previous)) for site in "ab"]
         links = [wan.Link(minio.port, 10e6 / 8) for _ in sites]
         protect(replicated.Pair(*sites, [{**minio.location, "url": link.url} for link in links]))
         for link in links:
@@ -83,10 +83,10 @@ def main() -> int:
         parser.error("MinIO is missing: run tests/install-servers.sh")
     print(f"{'requests per day':>48}{'lag in s, median/max':>32}")
     print(f"{'PUT':>18}{'LIST':>10}{'GET':>10}{'DELETE':>10}{'first site':>16}{'second site':>16}")
-    ours, earlier = observe("now", args, False), observe("0.9.8", args, True)
-    wan.report("requests, 0.9.8 / now", earlier[0] / ours[0])
+    ours, previous = observe("now", args, False), observe("previous", args, True)
+    wan.report("requests, previous / now", previous[0] / ours[0])
     for i, site in ((1, "first"), (2, "second")):
-        wan.report(f"median lag at the {site} site, now / 0.9.8", ours[i] / earlier[i])
+        wan.report(f"median lag at the {site} site, now / previous", ours[i] / previous[i])
     return 0
 
 

@@ -29,7 +29,7 @@ sys.path[:0] = [str(ROOT / path) for path in ("bench/lib", "tests/repository")]
 measure = importlib.import_module("measure")
 meter = importlib.import_module("meter")
 disks = importlib.import_module("disks")
-first_release = importlib.import_module("first_release")
+previous_release = importlib.import_module("previous_release")
 generated = importlib.import_module("generated_point")
 processes = importlib.import_module("processes")
 reflinks = importlib.import_module("reflinks")
@@ -63,7 +63,7 @@ class Pair(witnessed.Witnessed):  # type: ignore[misc,name-defined]
             self.own_disk(i, str(self.disk_bytes), self.file_system)
         super().form()
         self.witness.stop()
-        self.wait_for(lambda: self.has_room() and self.status(1)["level"] == first_release.current_level(), 60,
+        self.wait_for(lambda: self.has_room() and self.status(1)["level"] == previous_release.current_level(), 60,
                       "the cluster is ready")
 
     def port_bytes(self, i: int, way: str) -> int:

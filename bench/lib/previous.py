@@ -11,7 +11,7 @@ from unittest import mock
 
 measure = importlib.import_module("measure")
 harness = importlib.import_module("harness")
-first_release = importlib.import_module("first_release")
+previous_release = importlib.import_module("previous_release")
 
 HELPERS = ("kedge-bulk-helper", "bench_changes", "bench_hypervisor.so", "bench_guest", "bench_machine.so")
 
@@ -19,7 +19,7 @@ HELPERS = ("kedge-bulk-helper", "bench_changes", "bench_hypervisor.so", "bench_g
 def builds() -> dict[str, str]:
     now = measure.engines.BUILD
     before = now if harness.IS_SMOKE else os.environ.get("KEDGE_PREVIOUS_BUILD")
-    return {"now": now, "previous": before or first_release.folder(first_release.PREVIOUS, "-O2", HELPERS)}
+    return {"now": now, "previous": before or previous_release.folder(cflags="-O2", more=HELPERS)}
 
 
 @contextlib.contextmanager

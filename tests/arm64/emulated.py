@@ -46,7 +46,6 @@ class Arm64(unittest.TestCase):
         usr, node = self.unpack("kedge-client"), self.c.node(1)
         self.assertEqual(sorted(os.listdir(usr + "/libexec/kedge")),
                          ["kedge-container", "kedge-convert", "kedge-layers"])
-        self.c.wait_for(lambda: self.c.status(1)["level"] >= 11, 60, "nodes can pull")
         done = subprocess.run([*QEMU, usr + "/bin/kedge", "apply", "--dir", node.dir, "-f", "-", "--timeout", "10s"],
                               input="kind: vm\nname: web\nmemory: 64MiB\ncontainer: {image: 'docker://%s/web:1'}\n"
                               % self.c.node(2).listen, capture_output=True, text=True, check=False)  # not a registry

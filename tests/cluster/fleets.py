@@ -6,9 +6,11 @@ import select
 import struct
 import subprocess
 
+import previous_release
 import rpc
 
 CALL, REPLY, PING, ENROL, REPORT, OFFER, RESULT = range(1, 8)
+NO_MONTHS = ("", 0, 0, 0, "", 0, 0) * 2
 
 
 def sites(hub):
@@ -65,10 +67,11 @@ class Peer:
         self.send(PING, 0)
         return self.receive() == [PING, 0]
 
-    def report(self, alert="", compliance=(0, 0, 0), months=()):
-        """Without @months, the fields of each struct fleet_month, this is the report of an early release."""
-        later = (20, False, False, *[0] * 7, *months) if months else ()
-        self.send(REPORT, "0.5.0", "viewer", 3, 3, 1, 1, int(bool(alert)), 0, alert, True, 0, *compliance, *later)
+    def report(self, alert="", compliance=(0, 0, 0), months=NO_MONTHS):
+        """@months are the fields of each struct fleet_month."""
+        level = previous_release.current_level("CLUSTER_LEVEL_LOWEST")
+        self.send(REPORT, "0.12.0", "viewer", 3, 3, 1, 1, int(bool(alert)), 0, alert, True, 0, *compliance, level,
+                  False, False, *[0] * 7, *months, level, "", False, False, 0, 0, False, False, False)
         assert self.ping()
 
 

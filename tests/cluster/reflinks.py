@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 import disks
-import first_release
 import membership
 import nbd
+import previous_release
 from membership import DEADLINE
 
 
@@ -20,7 +20,7 @@ def cluster(name: str, kinds: Sequence[str], size: str = "1G", hosts: Sequence[i
     for i, kind in enumerate(kinds, 1):
         c.own_disk(i, size, kind)
     c.form()
-    c.wait_for(lambda: c.has_room() and c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level")
+    c.wait_for(lambda: c.has_room() and c.status(1)["level"] == previous_release.current_level(), DEADLINE, "the level")
     return c
 
 

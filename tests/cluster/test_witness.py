@@ -17,13 +17,13 @@ import time
 import unittest
 
 import disks
-import first_release
 import harness
+import previous_release
 import processes
 import rpc
 from witnessed import AS_IN_THE_GUIDE, WITNESS, Witnessed, nft
 
-PEER = "kedge-peer/%d" % first_release.current_level()
+PEER = "kedge-peer/%d" % previous_release.current_level()
 
 
 class Case(unittest.TestCase):

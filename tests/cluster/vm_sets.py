@@ -21,7 +21,7 @@ class Sets(harness.ClusterCase):
 
     def setUp(self):
         super().setUp()
-        self.until(lambda: self.c.has_room() and self.kedge("status")["level"] >= 9, "the cluster is ready")
+        self.until(self.c.has_room, "the cluster is ready")
 
     def kedge(self, *args):
         return self.c.kedge(None, *args)

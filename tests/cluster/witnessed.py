@@ -48,7 +48,8 @@ class Witnessed(harness.Cluster):
             nft(self.node(i), "-f", "-", text=NODE_FIREWALL % witness.host)
         self.init(1)
         self.start(1)
-        self.wait_for(lambda: self.status(1)["level"] >= 7, 30, "the cluster is created")
+        self.wait_for(lambda: self.status(1)["quorum"] and not os.path.exists(self.node(1).dir + "/bootstrap"), 30,
+                      "the cluster is created")
         for i in self.history.joined:
             if i == WITNESS:
                 self.invite()

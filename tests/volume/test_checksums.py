@@ -17,8 +17,8 @@ from views import BLOCK, Base, Mark
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
 import bad_sectors  # noqa: E402
-import first_release  # noqa: E402
 import harness  # noqa: E402
+import previous_release  # noqa: E402
 
 SECTOR = 4096
 MIB = 1 << 20
@@ -232,12 +232,12 @@ class One(Case):
             self.assert_fails(offset)
 
 
-class OlderRelease(Case):
+class PreviousRelease(Case):
     slow = True
-    step_needs = ("release-c24a275",)
+    step_needs = (previous_release.STEP,)
 
-    def test_its_volume_gains_checksums_also_after_a_downgrade(self):
-        older = os.path.relpath(first_release.folder(first_release.LEVEL_9) + "/kedge-vol", BUILD)
+    def test_its_checksums_hold_also_after_a_rollback(self):
+        older = os.path.relpath(previous_release.folder() + "/kedge-vol", BUILD)
         self.begin(1, program=older)
         for _ in range(2):
             self.wait_zero("intents")

@@ -20,7 +20,6 @@ from engines import Client, Disconnected, Engines, assert_same_files, wait_for
 from views import BLOCK, WANTED, Base, Mark, Refused
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-import first_release  # noqa: E402
 import harness  # noqa: E402
 
 MIB = 1 << 20
@@ -261,23 +260,6 @@ class OneReplica(Case):
         self.assertFalse(dumps_core(1))
         if not dumps_core(2):
             self.skipTest("this machine writes no core dumps at all")
-
-
-class PreviousRelease(Case):
-    slow = True
-    step_needs = ("release-335206d",)
-
-    def test_release_0_3_refuses_only_encrypted_replicas(self):
-        old = first_release.folder(first_release.LEVEL_7) + "/kedge-vol"
-        self.begin()
-        self.e.create("plain", "1MiB", 1)
-        self.e.client(1, "plain", 60).close()
-        self.client().close()
-        self.e.stop(1)
-        self.e.run(old, "--inspect", self.e.replica(1, "plain"))
-        refusal = self.e.run(old, "--inspect", self.e.replica(1, "disk"), check=False)
-        self.assertEqual(refusal.returncode, 1)
-        self.assertIn("feature", refusal.stderr)
 
 
 class ThreeReplicas(Case):

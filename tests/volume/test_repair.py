@@ -14,8 +14,8 @@ from views import BLOCK, Base, Mark
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
 import bad_sectors  # noqa: E402
-import first_release  # noqa: E402
 import harness  # noqa: E402
+import previous_release  # noqa: E402
 
 SECTOR = 4096
 SIZE = 1 << 20
@@ -103,12 +103,12 @@ class Readers(Case):
         self.wait_repaired()
 
 
-class OlderPeer(Case):
+class PreviousRelease(Case):
     slow = True
-    step_needs = ("release-c24a275",)
+    step_needs = (previous_release.STEP,)
 
     def test_it_serves_the_block(self):
-        self.begin(2, peer=os.path.relpath(first_release.folder(first_release.LEVEL_9) + "/kedge-vol", BUILD))
+        self.begin(2, peer=os.path.relpath(previous_release.folder() + "/kedge-vol", BUILD))
         self.check_read()
 
 

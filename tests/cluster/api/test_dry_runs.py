@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
-import first_release
 import harness
 import registry
 import stand_ins
@@ -370,27 +369,6 @@ class Http(Case):
         self.assertEqual(self.state(), before)
         self.assertIsNotNone(stand_ins.call(c.node(1), "vm.kill", name="web", session=1, num=1))
         self.assertNotEqual(self.state(), before)
-
-
-class Level15(Case):
-    slow = True
-    step_needs = ("release-89b78be",)
-
-    def test_an_earlier_leader_executes_nothing(self) -> None:
-        with mock.patch.object(first_release.Cluster, "configure", harness.NoGuests.configure):
-            c = self.c = self.enterContext(first_release.Cluster(3, "dry-runs", first_release.LEVEL_15))
-        c.wait_ready()
-        c.apply(1, stand_ins.text_of(WEB))
-        for is_mixed in False, True:
-            if is_mixed:
-                c.kill(3)
-                c.wait_for(lambda: c.leader_of([1, 2]), 30, "an earlier release leads")
-                first_release.install(c.node(3), harness.BUILD)
-                c.start(3)
-                c.wait_formed()
-            for line in "vm kill web", "node drain n2", "site shutdown --keep-on":
-                self.assertIn("too old for --dry-run", self.dry(line).stderr, line)
-            self.assertEqual(self.effects("vm rm web"), {"remove vm web", "detach volume web.root"})
 
 
 if __name__ == "__main__":

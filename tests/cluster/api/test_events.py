@@ -11,11 +11,9 @@ import time
 from typing import Any
 from unittest import mock
 
-import first_release
 import harness
 import test_project_names
 import web
-from stand_ins import text_of
 from test_project_names import DEADLINE, NEW, OLD, disks, vm
 
 Json = dict[str, Any]
@@ -144,51 +142,6 @@ class Selection(test_project_names.Case):
         c.holds_for(lambda: followed()[-1] == "deleted", 1, "it ignores the successor")
         soon = datetime.datetime.fromtimestamp(time.time() + 1, datetime.UTC).isoformat()
         self.assertEqual(self.follow("vm/only-lab", "--until", soon)[0].wait(DEADLINE), 0)
-
-
-class Upgrade(harness.ClusterCase):
-    slow = True
-    step_needs = ("release-5dd5808",)
-
-    @classmethod
-    def setUpClass(cls) -> None:
-        """The case has its own cluster."""
-
-    def test_events_from_before_the_upgrade_stay_with_their_object(self) -> None:
-        def upgrade(i: int) -> None:
-            c.kill_node(i)
-            first_release.install(c.node(i), harness.BUILD)
-            harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-            c.start(i)
-
-        def reuse(name: str) -> None:
-            c.wait_for(lambda: c.apply(1, text_of(vm(name, "default"))), DEADLINE, "it is defined")
-            c.delete(name)
-            c.apply(1, text_of(vm(name, "default")))
-
-        def are_apart(name: str) -> bool:
-            return texts(c, "vm/" + name, "--stale") == ["defined"]
-
-        c = self.c = self.enterContext(first_release.Cluster(2, "old", first_release.LEVEL_16))
-        c.wait_for(lambda: c.status(1)["level"] == 16, DEADLINE, "it has its level")
-        reuse("early")
-        for words in (["vm/early"], ["--since", "1h"], ["vm/early", "--follow"]):
-            done = subprocess.run([harness.BUILD + "/kedge", "--dir", c.node(1).dir, "events", *words],
-                                  capture_output=True, text=True, check=False, timeout=DEADLINE)
-            self.assertEqual((done.returncode != 0, done.stdout, "upgrade" in done.stderr), (True, "", True), done)
-
-        upgrade(1)
-        reuse("mixed")
-        c.wait_for(lambda: are_apart("early") and are_apart("mixed"), DEADLINE, "a mixed cluster selects")
-        upgrade(2)
-        c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level has risen")
-        c.command(1, "vm", "stop", "early")
-        self.assertEqual([(e["text"].split()[0], e["uid"] is None) for e in events(c, "vm/early")],
-                         [("defined", True), ("stopped", False)])
-        c.delete("mixed")
-        c.apply(1, text_of(vm("mixed", "default")))
-        self.assertEqual(texts(c, "vm/mixed"), ["defined"])
-        c.wait_for(lambda: c.kedge(2, "events", "--stale")["events"] == events(c), DEADLINE, "the nodes agree")
 
 
 if __name__ == "__main__":

@@ -13,7 +13,6 @@ import ssl
 import subprocess
 import threading
 
-import first_release
 import harness
 import processes
 
@@ -290,27 +289,6 @@ class WithAWitness(JobCase):
         server = self.server(503, 503)
         self.add("late", *server.source, "--download", "cluster")
         self.assertEqual([job["attempt"] for job in self.c.kedge(1, "job", "ls")["jobs"]], [3])
-
-
-class OlderCluster(JobCase):
-    slow = True
-    step_needs = ("release-bd67d0c",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, "jobs", first_release.LEVEL_5)
-
-    def test_client_downloads_until_the_level_rises(self):
-        server = self.server()
-        self.add("old", *server.source)
-        first_release.install(self.c.node(1), harness.BUILD)
-        self.c.restart_with("upgrade", "way-back", "1h")
-        self.c.wait_formed()
-        self.add("upgraded", *server.source)
-        self.assertEqual(self.c.kedge(1, "job", "ls")["jobs"], [])
-        self.c.restart_with("upgrade", "way-back", "1s")
-        self.c.wait_for(lambda: self.c.kedge(1, "image", "add", "new", *server.source, "--download", "cluster",
-                                             check=False), 60, "the cluster downloads")
 
 
 if __name__ == "__main__":

@@ -12,8 +12,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-import first_release
 import harness
+import previous_release
 import rpc
 from stand_ins import text_of
 
@@ -299,15 +299,15 @@ class Reuse(Case):
 
 class Upgrade(Case):
     slow = True
-    step_needs = ("release-89b78be",)
+    step_needs = (previous_release.STEP,)
 
     def test_an_upgrade_does_not_announce_an_alert_again(self) -> None:
         def recorded() -> dict[str, str]:
             return {a["code"]: a["since"] for a in c.status(1)["alerts"]
                     if a["object"] in ("gone", "cut") and a["since"]}
 
-        c = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_15))
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == 15, DEADLINE, "it has its disks and its level")
+        c = self.enterContext(previous_release.Cluster(1, "old"))
+        c.wait_for(c.has_room, DEADLINE, "it has its disks")
         c.apply(1, text_of(vm("gone", "default", disks=disks(OLD)), vm("cut", "default")))
         c.command(1, "vm", "isolate", "cut")
         c.wait_for(lambda: c.command(1, "snapshot", "create", "gone", "last"), DEADLINE, "it has a snapshot")
@@ -315,10 +315,10 @@ class Upgrade(Case):
         c.wait_for(lambda: recorded().keys() == {"snapshots-orphaned", "vm-isolated"}, DEADLINE, "both are recorded")
         before = recorded()
         c.kill_node(1)
-        first_release.install(c.node(1), harness.BUILD)
+        previous_release.install(c.node(1), harness.BUILD)
         harness.set_option(c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
         c.start(1)
-        c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level has risen")
+        c.wait_for(lambda: c.status(1)["level"] == previous_release.current_level(), DEADLINE, "the level has risen")
         self.assertEqual(recorded(), before)
 
 

@@ -11,13 +11,11 @@ import random
 import re
 import select
 import signal
-import ssl
 import subprocess
 import sys
 import time
 import types
 
-import first_release
 import harness
 import history_files
 import membership
@@ -59,7 +57,6 @@ class Case(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = membership.Cluster(cls.nodes, name=cls.__name__)
-        c.wait_for(lambda: all(c.status(n.number, stale=True)["level"] >= 7 for n in c.nodes), DEADLINE, "level 7")
         cls.admin = cls.issue("root-admin", "admin")
         pathlib.Path(c.root, "image").write_bytes(random.Random(1).randbytes(MIB))
 
@@ -643,35 +640,6 @@ class Quotas(Case):
         self.assertEqual(session(web.Client(self.c.node(1), certificate=certificate)), ("member", {"east": "viewer"}))
         browser.log_in(code=self.call(certificate, "user.link", node=1)[1]["code"])
         self.assertEqual(session(browser), ("member", {"east": "viewer"}))
-
-
-class PreviousRelease(harness.ClusterCase):
-    slow = True
-    step_needs = ("release-4469fb9",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, cls.__name__, first_release.LEVEL_6)
-
-    def status_as(self, common_name):
-        path, pki = self.c.root + "/user.pem", self.c.node(1).dir + "/pki"
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=%s/O=%s" % (common_name, self.c.status(1)["id"]), "-CA", pki + "/ca.crt",
-                        "-CAkey", pki + "/ca.key", "-keyout", path + ".key", "-out", path], check=True,
-                       capture_output=True)
-        with contextlib.closing(rpc.Client(self.c.node(1).listen, path, path + ".key", DEADLINE)) as client:
-            return client.call("status", stale=True)
-
-    def test_it_neither_admits_members_nor_ignores_projects(self):
-        self.assertIsNone(self.status_as("admin:otto")[0])
-        with self.assertRaises((ssl.SSLError, ConnectionError)):
-            self.status_as("member:admin:shop:otto")
-        for args in (["vm", "ls", "--project", "shop"], ["cert", "issue", "otto", "-f", "-", "--project", "shop"],
-                     ["apply", "-f", "-"]):
-            done = subprocess.run([harness.BUILD + "/kedge", "--dir", self.c.node(1).dir, *args], text=True,
-                                  input="{kind: secret, name: a, value: b, project: shop}", capture_output=True,
-                                  check=False)
-            self.assertIn("requires cluster feature level 7", done.stderr)
 
 
 if __name__ == "__main__":

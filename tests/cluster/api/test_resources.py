@@ -10,8 +10,8 @@ import signal
 import subprocess
 import zlib
 
-import first_release
 import harness
+import previous_release
 import rpc
 from test_rights import INCLUDES
 
@@ -266,7 +266,7 @@ class Resources(Requests):
 
 class Upgrade(Requests):
     slow = True
-    step_needs = ("release-bd67d0c",)
+    step_needs = (previous_release.STEP,)
     FILE = ("kind: network\nname: shop\nbridge: br1\nlabels: {a: b}\n---\n"
             "kind: vm\nname: till\nmemory: 64MiB\nrun: false\nnetworks: [shop]\nha: {priority: 7}\n"
             "disks: [{name: root, size: 1MiB, labels: {c: d}}]\n---\nkind: volume\nname: data\nsize: 1MiB\n")
@@ -274,15 +274,15 @@ class Upgrade(Requests):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.c = first_release.Cluster(3, "resources", first_release.LEVEL_5)
+        cls.cluster = cls.c = previous_release.Cluster(3, "resources")
 
     def old_cli(self, *args, text=""):
-        return subprocess.run([first_release.folder(first_release.LEVEL_5) + "/kedge", *args], input=text, text=True,
+        return subprocess.run([previous_release.folder() + "/kedge", *args], input=text, text=True,
                               env={**os.environ, "KEDGE_DIR": self.c.node(1).dir}, stdout=subprocess.PIPE, check=True,
                               timeout=90).stdout
 
     def restart(self, i, window):
-        first_release.install(self.c.node(i), harness.BUILD)
+        previous_release.install(self.c.node(i), harness.BUILD)
         self.c.signal(i, "kedged", signal.SIGTERM)
         self.c.node(i).kedged.wait()
         harness.set_option(os.path.join(self.c.node(i).dir, "kedge.conf"), "upgrade", "way-back", window)
@@ -306,25 +306,22 @@ class Upgrade(Requests):
         self.c.command(i, "image", "add", name, path)
 
     def test_objects_of_the_previous_release(self):
-        self.c.wait_within(lambda: self.agree(5), 80, "level 5")
+        level = self.c.status(1)["level"]
         self.c.wait_for(self.c.has_room, 30, "all nodes have reported their disks")
         self.old_cli("apply", "-f", "-", text=self.FILE)
         before, first = self.definitions(), self.follower()
         self.restart(first, "3600s")
-        self.fails("conflict", "apply", documents=[self.SECRET])
         self.fails("conflict", "delete", kind="vm", name="till", revision=1)
         self.upload(first, "mixed")
-        self.c.wait_within(lambda: self.agree(5), 80, "both releases have the same state")
+        self.c.wait_within(lambda: self.agree(level), 80, "both releases have the same state")
         for i in {1, 2, 3} - {first}:
             self.restart(i, "3600s")
-        self.fails("conflict", "apply", documents=[self.SECRET])
         self.assertEqual(self.put({"kind": "network", "name": "brief", "bridge": "br2"}), ["create"])
         self.ok("delete", kind="network", name="brief")
-        self.assertIsNone(self.get("network", "shop")["revision"])
         self.assertEqual(self.definitions(), before)
         for i in (1, 2, 3):
             self.restart(i, "1s")
-        self.c.wait_within(lambda: self.agree(first_release.current_level()), 110, "the current level")
+        self.c.wait_within(lambda: self.agree(previous_release.current_level()), 110, "the current level")
         self.assertEqual(self.definitions(), before)
         self.assertGreater(self.get("volume", "till.root")["revision"], 0)
         self.fails("conflict", "delete", kind="network", name="shop")

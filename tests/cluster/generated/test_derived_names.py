@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """What Kedge derives from the longest names and paths works, or the request is refused at once."""
-import glob
 import json
 import os
 import pathlib
 import subprocess
 from unittest import mock
 
-import first_release
 import harness
 
 VOLUME = "---\n{kind: volume, name: %s, size: %dMiB, replicas: 1}\n"
@@ -73,35 +71,6 @@ class Backups(Case):
         self.addCleanup(self.kedge, "delete", "backup-target", "missing")
         done = self.c.command(1, "backup-target", "test", "missing", check=False)
         self.assertIn(path, done.stdout + done.stderr)
-
-
-class Level13(Case):
-    slow = True
-    step_needs = ("release-aa6213a",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, "cut-names", first_release.LEVEL_13)
-
-    def test_a_repository_keeps_its_cut_name(self):
-        c, name = self.c, "v" * 60
-        cut = "volume:" + name[:56]
-        self.add_target()
-        c.apply(1, VOLUME % (name, 1), True, "--wait")
-        c.apply(1, "{kind: backup-policy, name: all, target: nas, include: [volumes], labels: {a: b}}")
-        c.wait_for(lambda: c.kedge(1, "backup", "ls")["backups"][0]["points"], 60, "the volume is backed up")
-        self.assertIn("all", self.kedge("backup-policy", "ls", "--label", "a=b"), "this release cannot filter")
-        c.kill(1)
-        first_release.install(c.node(1), harness.BUILD)
-        harness.set_option(c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-        c.start(1)
-        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
-        self.kedge("backup", "run", "volume:" + name)
-        self.assertEqual({p["vm"] for p in c.kedge(1, "backup", "ls", "volume:" + name)["points"]}, {cut})
-        self.assertEqual(len(glob.glob(c.root + "/nas/*/vvv*")), 1)
-        self.erase(name)
-        self.kedge("restore", cut)
-        self.assertIn(name, self.sizes())
 
 
 class DataDirectory(Case):

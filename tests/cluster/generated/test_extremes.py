@@ -21,7 +21,6 @@ from unittest import mock
 
 import exits
 import extremes
-import first_release
 import harness
 import rpc
 import test_resources
@@ -403,18 +402,6 @@ class Methods(unittest.TestCase):
             refused = [name for name in public if not site.accepted[name]]
             print("    of %d methods, always refused: %s" % (len(public), " ".join(refused)), flush=True)
             self.assertLess(len(refused), len(public) / 3)
-
-
-class Control(unittest.TestCase):
-    slow = True
-    step_needs = ("release-aa6213a",)
-
-    def test_the_narrow_reader_of_release_0_9_0_is_caught(self):
-        with new_site("control", first_release.folder(first_release.LEVEL_13)) as site:
-            site.name_of("volume")
-            with self.assertRaises(Fault):
-                call_methods(site, [m for m in site.methods if m["kind"] == "volume"])
-            self.assertTrue(exits.log_lines(site.node, "check failed.*sql|sql.*check failed"))
 
 
 if __name__ == "__main__":

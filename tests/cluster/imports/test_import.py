@@ -217,7 +217,7 @@ class WithCluster(Case):
     def setUpClass(cls):
         cls.cluster = c = cls.cluster_type(cls.nodes, name=cls.__name__)
         cls.addClassCleanup(c.close)
-        c.wait_for(lambda: c.has_room() and c.status()["level"] >= 7, 60, "the cluster accepts volumes")
+        c.wait_for(c.has_room, 60, "the cluster accepts volumes")
 
     def setUp(self):
         super().setUp()

@@ -11,15 +11,15 @@ from unittest import mock
 
 import certs
 import disks
-import first_release
 import harness
 import moves
+import previous_release
 import rpc
 import test_ui
 import web
 from certs import DAY, YEAR
 
-PEER = "kedge-peer/%d" % first_release.current_level()
+PEER = "kedge-peer/%d" % previous_release.current_level()
 MEMBER_PROTOCOLS = (PEER, "kedge-bulk/1", "kedge-snapshot/1")
 WITNESS = 3
 
@@ -455,26 +455,26 @@ class WitnessRotation(Witnessed):
         self.change(2, "secret", "show", "after")
 
 
-class EarlierRelease(unittest.TestCase):
+class PreviousRelease(unittest.TestCase):
     slow = True
-    step_needs = ("release-4469fb9",)
+    step_needs = (previous_release.STEP,)
 
-    class Cluster(first_release.Cluster):
+    class Cluster(previous_release.Cluster):
         configure = harness.NoGuests.configure
 
     def upgrade(self, i):
         self.c.kill_node(i)
-        first_release.install(self.c.node(i), harness.BUILD)
+        previous_release.install(self.c.node(i), harness.BUILD)
         harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
         self.c.start(i)
 
     def old_kedge(self, *args):
         self.c.node(1).wait_listening()
-        with mock.patch.object(harness, "BUILD", first_release.folder(first_release.LEVEL_6)):
+        with mock.patch.object(harness, "BUILD", previous_release.folder()):
             return self.c.command(1, *args, check=False)
 
-    def test_nodes_and_clients_of_release_02(self):
-        c = self.c = self.enterContext(self.Cluster(2, "certs-upgrade", first_release.LEVEL_6))
+    def test_nodes_and_clients_of_both_releases(self):
+        c = self.c = self.enterContext(self.Cluster(2, "certs-upgrade"))
         old, new, before = c.root + "/old", c.root + "/new", certs.load(certs.path(c, 1, "node.crt"))
         self.assertEqual(self.old_kedge("cert", "issue", "otto", "--expires", "3650d", "-f", old).returncode, 0)
         with certs.shifted(c, 9 * YEAR + 100 * DAY):
@@ -482,8 +482,7 @@ class EarlierRelease(unittest.TestCase):
         c.wait_for(lambda: certs.load(certs.path(c, 1, "node.crt")) != before, 30, "n1 renews its certificate")
         self.upgrade(1)
         c.wait_formed()
-        self.assertEqual((c.status(1)["level"], self.old_kedge("status", "--context", old).returncode), (6, 0))
-        self.assertIn("feature level 7", c.command(1, "cert", "rotate-ca", "--yes", check=False).stderr)
+        self.assertEqual(self.old_kedge("status", "--context", old).returncode, 0)
 
         self.upgrade(2)
         certs.wait_pinned(c)

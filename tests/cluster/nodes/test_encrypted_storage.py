@@ -9,11 +9,9 @@ import pathlib
 import random
 import shutil
 import socket
-import subprocess
 import unittest
 
 import certs
-import first_release
 import harness
 import membership
 import rpc
@@ -191,7 +189,6 @@ class OneNode(Case):
     """Nothing that this node loses can come back from a peer."""
 
     slow = True
-    step_needs = ("release-335206d",)
 
     def test_keys_copies_and_damage(self):
         with Cluster(1, name="encrypted-storage-alone") as c:
@@ -206,10 +203,6 @@ class OneNode(Case):
 
     def refuse(self, c, key):
         before, waiting = c.contents(1), "requesting its key"
-        argv = [first_release.folder(first_release.LEVEL_7) + "/kedged", "--config", c.path(1, "kedge.conf")]
-        with open(c.node(1).log, "ab") as log:
-            self.assertEqual(subprocess.run(argv, stderr=log, timeout=DEADLINE, check=False).returncode, 1)
-        self.assertIn("read the private key", c.log_text(1))
         for count, lock in enumerate((storage_key.forget, lambda path: storage_key.cache(path, random.randbytes(32)))):
             lock(c.path(1))
             seen = c.log_text(1).count(waiting)

@@ -3,11 +3,10 @@
 """Real guests on nodes whose network state changes: firewall reloads, restarts, deleted devices and pulled cables."""
 import json
 import os
-import shutil
 import signal
 
-import first_release
 import harness
+import previous_release
 import test_networks
 from test_networks import PC
 
@@ -177,23 +176,20 @@ class Carrier(Case):
 
 class Upgrade(Case):
     slow = True
-    step_needs = ("release-bd67d0c",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, cls.__name__, first_release.LEVEL_5, namespaces=True)
+        cls.cluster = previous_release.Cluster(3, cls.__name__, namespaces=True)
 
     def switch(self, i, source):
         """Restart a node with other programs, and check the overlay once it has recreated its tunnel."""
         c = self.c
-        first_release.install(c.node(i), source)
-        shutil.copy2(os.path.join(harness.BUILD, "kedge-firewall"), c.node(i).bin + "/.new")
-        os.rename(c.node(i).bin + "/.new", c.node(i).bin + "/kedge-firewall")
+        previous_release.install(c.node(i), source)
         c.kill(i)
         self.on(i, "ip link del kv1")
         c.start(i)
-        c.wait_for(lambda: ("_locked_" in self.on(i, "nft list tables")) == (source == harness.BUILD), 60,
-                   "only this release has locked tables")
+        c.wait_for(lambda: "_locked_" in self.on(i, "nft list tables"), 60, "the tables are locked")
         self.wait_connected()
 
     def wait_connected(self):
@@ -205,7 +201,7 @@ class Upgrade(Case):
         c.wait_for(lambda: c.apply(1, MANAGED, False).returncode == 0, 60, "the network is accepted")
         self.wait_connected()
         self.switch(1, harness.BUILD)
-        self.switch(1, first_release.folder(first_release.LEVEL_5))
+        self.switch(1, previous_release.folder())
         for i in (1, 2, 3):
             self.switch(i, harness.BUILD)
 

@@ -10,9 +10,11 @@ import ssl
 import time
 
 import harness
+import previous_release
 
 ALERT = 0x15  # the TLS record type
-PROTOCOLS = ["kedge-peer/1", "kedge-bulk/1", "kedge-ctl/1", "kedge-join/1", "http/1.1", None]
+PEER = "kedge-peer/%d" % previous_release.current_level()
+PROTOCOLS = [PEER, "kedge-bulk/1", "kedge-ctl/1", "kedge-join/1", "http/1.1", None]
 
 
 def pem_file(directory, name_part, content):
@@ -156,7 +158,7 @@ class Join(harness.ClusterCase):
             self.assertEqual(session.version(), "TLSv1.2")
 
     def test_admin_certificate_is_no_node(self):
-        answer = self.bytes_past_handshake(cert_dir=self.c.node(1).dir, who="admin", alpn="kedge-peer/1")
+        answer = self.bytes_past_handshake(cert_dir=self.c.node(1).dir, who="admin", alpn=PEER)
         self.assertEqual(answer, b"")
 
     def test_agent_that_does_not_run_is_one_clear_line(self):

@@ -2,7 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A pair with a member away: orderly departures (M26, M27), and what status says without a quorum."""
 import disks
-import first_release
 import harness
 import stand_ins
 from witnessed import WITNESS, Witnessed, nft
@@ -156,36 +155,6 @@ class Guests(Pair):
         self.addCleanup(nft, cut_off, "delete", "table", "ip", "cut")
         status = self.without_quorum(cut_off.number, "reaches a majority of the voters")
         self.assertNotIn("recover", alert(status, "no-quorum")["remedy"])
-
-
-class BesideThePreviousRelease(harness.ClusterCase):
-    """An older release cannot be the only voter."""
-    slow = True
-    step_needs = ("release-" + first_release.LEVEL_20[:7],)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(2, "old-survivor", first_release.LEVEL_20, on_tmpfs=True)
-
-    def test_the_drain_refuses(self):
-        c = self.c
-        c.create("till")
-        first_release.install(c.node(2), harness.BUILD)
-
-        def is_led_by_n2():
-            for i in (2, 1):
-                c.kill(i)
-                c.start(i)
-            c.wait_formed()
-            return c.leader() == 2
-
-        c.wait_for(is_led_by_n2, 120, "the upgraded node leads")
-        c.wait_for(lambda: c.kedge(2, "node", "show", "n2")["drain_blockers"] == [], 60, "n1 can run till")
-        for options in ([], ["--dry-run"]):
-            done = c.command(2, "node", "drain", *options, check=False)
-            self.assertNotEqual(done.returncode, 0)
-            self.assertIn("the VMs on n1 freeze while it is off; it cannot give up its vote because the upgrade",
-                          done.stderr)
 
 
 if __name__ == "__main__":

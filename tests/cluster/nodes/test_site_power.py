@@ -8,9 +8,9 @@ import re
 import threading
 
 import disks
-import first_release
 import harness
 import hosts
+import previous_release
 import ups
 from monitoring import exported
 from witnessed import WITNESS, Witnessed
@@ -111,7 +111,7 @@ class OwnPrograms(hosts.Hosts):
         super().configure(i)
         self.node(i).bin = "%s/bin-%d" % (self.root, i)
         os.mkdir(self.node(i).bin)
-        first_release.install(self.node(i), harness.BUILD)
+        previous_release.install(self.node(i), harness.BUILD)
 
 
 class Interruptions(Site):

@@ -46,7 +46,7 @@ class Bundle(harness.ClusterCase):
     def setUpClass(cls):
         super().setUpClass()
         c = cls.cluster
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 8, 120, "the cluster is ready")
+        c.wait_for(c.has_room, 120, "the cluster is ready")
         pathlib.Path(c.root, "user-data").write_text("#cloud-config\npassword: MARKER-user-data\n", "ascii")
         c.apply(1, c.vm_yaml("till", cmdline=harness.CMDLINE + " pw=MARKER-old", extra=VM) + RESOURCES)
         c.wait_for(lambda: c.runs_on("till"), 120, "till runs")

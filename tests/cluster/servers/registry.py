@@ -10,8 +10,8 @@ import socket
 import subprocess
 import tarfile
 
-import first_release
 import harness
+import previous_release
 
 USER, PASSWORD = "otto", "correct horse"
 CACHE = os.path.join(harness.ROOT, "build", "cache")  # has the guest's kernel
@@ -93,7 +93,7 @@ class Builder:
         if not os.path.exists(node.bin):
             os.chmod(self.root, 0o711)
             os.mkdir(node.bin)
-            first_release.install(node, harness.BUILD)
+            previous_release.install(node, harness.BUILD)
             for name in ("kedge-container", "kedge-init", "kedge-layers", "kedge-convert", "kedge-git"):
                 shutil.copy2(os.path.join(harness.BUILD, name), node.bin)
             self.registry = Registry(self.root + "/registry")

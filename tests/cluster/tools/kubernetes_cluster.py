@@ -139,7 +139,7 @@ class Example(Shop):
         """Adds the images, and returns the arguments of the command that creates the VMs."""
         c = self.c
         subprocess.run([harness.ROOT + "/tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, FIXTURES], check=True)
-        self.wait(lambda: c.has_room() and c.status()["level"] >= 19, "Kedge is ready")
+        self.wait(c.has_room, "Kedge is ready")
         c.command(1, "image", "add", "debian-13", FIXTURES + "/node.qcow2", timeout=WAIT_S)
         c.apply(1, json.dumps({**PROJECT, "addresses": self.addresses}))
         token = c.command(1, "user", "token", "k8s", "--role", "operator", "--project", "shop").stdout

@@ -12,6 +12,7 @@ import tempfile
 import unittest
 
 import harness
+import previous_release
 
 DEADLINE_S = 900
 ETCD = harness.ROOT + "/build/etcd/usr/bin/etcd"
@@ -61,7 +62,7 @@ class Missing(unittest.TestCase):
 class Agents(unittest.TestCase):
     slow = True
     needs_linux = True
-    step_needs = ("etcd", "servers", "release-0dab8e4", "release-5ffec67")
+    step_needs = ("etcd", "servers", previous_release.STEP)
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
     test_rehearsals = benchmark()

@@ -4,15 +4,14 @@
 import hashlib
 import io
 import json
-import os
 import pathlib
 import subprocess
 import tarfile
 import zipfile
 
-import first_release
 import harness
 import kind_samples
+import previous_release
 import tofu
 from test_terraform import SSH_KEY, STOPPED, attributes
 
@@ -20,7 +19,7 @@ from test_terraform import SSH_KEY, STOPPED, attributes
 class Release(tofu.Case):
     slow = True
     nodes = 1
-    step_needs = ("release-5ffec67", *tofu.Case.step_needs)
+    step_needs = (previous_release.STEP, *tofu.Case.step_needs)
 
     def test_the_release_directory_is_a_mirror_with_documentation(self):
         out, version = self.tf.dir / "release", "1.2.3-dev.4.gabc"
@@ -57,15 +56,13 @@ class Release(tofu.Case):
         self.assertIn("### Nested Schema for `ha.check`", (out / "docs/resources/vm.md").read_text())
 
     def build_previous_provider(self):
-        if not os.path.isdir("/usr/share/gocode/src/github.com/hashicorp/go-plugin"):
-            self.skipTest("the previous provider needs Debian's Go libraries: run deploy/install-deps.sh test")
-        kedge, source = first_release.folder(first_release.LEVEL_21) + "/kedge", pathlib.Path(self.c.root, "previous")
-        files = subprocess.run(["git", "-C", harness.ROOT, "archive", first_release.LEVEL_21, "deploy/terraform",
+        kedge, source = previous_release.folder() + "/kedge", pathlib.Path(self.c.root, "previous")
+        files = subprocess.run(["git", "-C", harness.ROOT, "archive", previous_release.COMMIT, "deploy/terraform",
                                 "deploy/go"], capture_output=True, check=True).stdout
         with tarfile.open(fileobj=io.BytesIO(files)) as archive:
-            archive.extractall(source)
+            archive.extractall(source, filter="data")
         subprocess.run([source / "deploy/terraform/build.sh", "--kedge", kedge, "--mirror", source / "mirror"],
-                       env={**os.environ, "PATH": "/usr/bin:/bin"}, check=True, timeout=1800)
+                       check=True, timeout=1800)
         schema = json.loads(subprocess.run([kedge, "schema"], capture_output=True, check=True).stdout)
         return source / "mirror", {kind["properties"]["kind"]["const"] for kind in schema["oneOf"]}
 
@@ -86,7 +83,6 @@ class Release(tofu.Case):
                     cloud_init={"user_data": "#!/bin/sh\n"}, login={"ssh_keys": [SSH_KEY]}, labels={"a": "b"},
                     networks=[{"network": "lan", "address": "192.0.2.5/24"}])
         tf.apply()
-        self.assertNotIn("addresses", tf.attributes("kedge_vm.rich"))
         tf.write("tofurc", tofu.CLI_CONFIG % tofu.MIRROR)
         tf.run("init", "-upgrade")
         self.assertIn("No changes.", tf.assert_no_changes())

@@ -45,7 +45,7 @@ class Containers(harness.ClusterCase):
         cls.registry = registry.Registry(c.root + "/registry")
         cls.addClassCleanup(cls.registry.close)
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, cls.registry.environment))
-        c.wait_for(lambda: cls.registry.listens() and c.has_room() and c.status(1)["level"] >= 7, 60, "all is ready")
+        c.wait_for(lambda: cls.registry.listens() and c.has_room(), 60, "all is ready")
 
     @classmethod
     def log_in(cls):

@@ -10,8 +10,8 @@ from unittest import mock
 import yaml
 
 import disks
-import first_release
 import harness
+import previous_release
 import test_guest_config
 import test_previous_release
 
@@ -186,23 +186,23 @@ class CpuModels(harness.ClusterCase):
         self.assertEqual(devices(arguments(c, "alma"), "vmgenid"), devices(args, "vmgenid"))
 
 
-class EarlierVersions(test_previous_release.Upgrade):
+class PreviousRelease(test_previous_release.Upgrade):
     slow = True
-    step_needs = ("release-0dab8e4",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(2, "earlier-hardware", first_release.LEVEL_19, on_tmpfs=True)
+        cls.cluster = previous_release.Cluster(2, "previous-hardware", on_tmpfs=True)
 
     def hardware(self, vm):
         args = arguments(self.c, vm)
-        return [re.sub(r'"id":"ua-kedge[^"]*"', "", value) for name, value in zip(args, args[1:])
+        return [re.sub(r'"(id":"ua-kedge|guid":")[^"]*"', "", value) for name, value in zip(args, args[1:])
                 if name in ("-machine", "-cpu", "-smp", "-rtc", "-global", "-device")]
 
-    def test_they_migrate_from_the_previous_release_and_stay_unchanged(self):
+    def test_each_version_migrates_and_stays_unchanged(self):
         c = self.c
-        vms = {"v1": {"hardware": 1}, "v2": {"hardware": 2, "cpu": "baseline"}, "v3": {},
-               "windows": {"devices": "compatible", "hyperv": True, "cpu": "baseline"}}
+        vms = {"v1": {"hardware": 1}, "v2": {"hardware": 2, "cpu": "baseline"}, "v3": {"hardware": 3},
+               "v4": {"hardware": 4}, "v5": {}, "windows": {"devices": "compatible", "hyperv": True, "cpu": "baseline"}}
         for name, fields in vms.items():
             define(c, name, **fields)
         before = {name: self.hardware(name) for name in vms}
@@ -213,10 +213,8 @@ class EarlierVersions(test_previous_release.Upgrade):
         self.install(1, harness.BUILD)
         for name in vms:
             move(c, name, "n1")
-        for field in ("hardware=4", "cpu=x86-64-v3", "nested=true"):
-            self.assertNotEqual(c.command(1, "vm", "set", "v3", field, check=False).returncode, 0, field)
         self.install(2, harness.BUILD)
-        c.wait_for(lambda: c.status()["level"] >= 20, 120, "the level rises")
+        c.wait_for(lambda: c.status()["level"] == previous_release.current_level(), 120, "the level rises")
         self.assertNotIn("restart required", c.command(1, "vm", "ls").stdout)
         for name in vms:
             kill(c, name)

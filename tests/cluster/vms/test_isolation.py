@@ -13,9 +13,9 @@ import subprocess
 import sys
 
 import disks
-import first_release
 import harness
 import moves
+import previous_release
 import processes
 import test_passthrough as usb
 import unprivileged
@@ -55,19 +55,26 @@ def allowed(uid, attempts):
     return done.stdout.split()
 
 
-class Cluster(first_release.Cluster, unprivileged.Cluster):
-    pass
+class Cluster(previous_release.Cluster, unprivileged.Cluster):
+    def configure(self, i):
+        super().configure(i)
+        self.set_uids(i, None)
+
+    def set_uids(self, i, uids):
+        """Without @uids, all guests share one user."""
+        harness.set_option(self.node(i).dir + "/kedge.conf", "hypervisor", "guest-uids",
+                           "%d-%d" % (uids[0], uids[-1]) if uids else "shared")
 
 
 class Isolation(harness.ClusterCase):
     slow = True
     needs_linux = True
-    step_needs = ("release-335206d",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls):
         usb.hide_real_devices()
-        cls.cluster = Cluster(3, cls.__name__, first_release.LEVEL_7, on_tmpfs=True)
+        cls.cluster = Cluster(3, cls.__name__, on_tmpfs=True)
         cls.cluster.wait_for(cls.cluster.has_room, 60, "the cluster is ready")
         cls.cluster.share_disks()
         cls.cluster.command(None, "timing", "set", "wan")  # no restart of kedged outlasts its long leases
@@ -96,7 +103,7 @@ class Isolation(harness.ClusterCase):
 
     def install(self, i, source):
         """The engine is replaced too, as the package does."""
-        first_release.install(self.c.node(i), source)
+        previous_release.install(self.c.node(i), source)
         self.c.kill(i)
         engine = self.c.kill(i, "kedge-vol")
         self.c.wait_for(lambda: processes.has_ended(engine), 60, "the engine exits")
@@ -126,8 +133,8 @@ class Isolation(harness.ClusterCase):
     def upgrade(self):
         self.old = self.create("old", 1)
         self.assertEqual(uid_of(self.old), pwd.getpwnam("libvirt-qemu").pw_uid)
-        harness.set_option(self.c.node(1).dir + "/kedge.conf", "hypervisor", "guest-uids",
-                           "%d-%d" % (UIDS[0], UIDS[-1]))
+        self.c.set_uids(1, UIDS)
+        self.c.set_uids(2, unprivileged.GUEST_UIDS)
         self.install(1, harness.BUILD)
         self.install(2, harness.BUILD)
         self.assertEqual(self.running("old", 1), self.old)
@@ -176,12 +183,12 @@ class Isolation(harness.ClusterCase):
         self.kill("uefi")
 
     def migrate_and_roll_back(self):
-        os.chown(self.device, 0, grp.getgrnam(unprivileged.GROUP).gr_gid)  # as release 0.3 leaves a device
+        os.chown(self.device, 0, grp.getgrnam(unprivileged.GROUP).gr_gid)  # as a shared user leaves a device
         os.chmod(self.device, 0o660)
         moved = self.move("old", 2)
         self.c.wait_for(lambda: os.stat(self.device).st_mode & 0o777 == 0o600, 60, "the group loses the device")
         self.assertIn(uid_of(moved), unprivileged.GUEST_UIDS)
-        self.install(2, first_release.folder(first_release.LEVEL_7))
+        self.install(2, previous_release.folder())
         self.assertEqual(self.running("old", 2), moved)
         for name in ("old", "second"):
             self.assertEqual(uid_of(self.move(name, 3)), pwd.getpwnam("libvirt-qemu").pw_uid)

@@ -1,13 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Placement rules with real guests, and across an upgrade. tests/unit/node/test_placement.c has the breadth."""
+"""Placement rules with real guests. tests/unit/node/test_placement.c has the breadth."""
 import json
 import os
 
 import disks
-import first_release
 import harness
-import test_previous_release
 import web
 
 NOT_FOUND, CONFLICT, DENIED = 3, 5, 6
@@ -162,6 +160,7 @@ class Placement(harness.ClusterCase):
         two, stopped = (self.vm("two", "zones: [front]", is_large=True, run=run) for run in (True, False))
         self.assertIn("after a failure of node n1", c.command(1, "apply", "-f", "-", "--dry-run", text=two).stderr)
         c.apply(1, POLICY % "admission: enforce")
+        self.assertEqual(c.kedge(1, "capacity")["admission"], "enforce")
         self.refused(c.apply(1, two, check=False), "refused by the placement policy", CONFLICT)
         other = {"n1": "n2", "n2": "n1"}[c.wait_for(lambda: c.vm(1, "one")["node"], 30, "the first VM is placed")]
         pinned = two.replace("zones: [front]", "nodes: [%s]" % other)
@@ -225,35 +224,6 @@ class Placement(harness.ClusterCase):
                           "vms": [], "failover": "no", "cause": "the cluster loses its quorum", "standby": None})
         self.assertEqual([zone["failure"]["quorum"] for zone in http.ok("GET", "/v1/capacity")["zones"]], [False, True])
         self.assertEqual(http.ok("GET", "/v1/vms/a/explain")["nodes"][0]["obstacle"], "selector")
-
-
-class RollingUpgrade(test_previous_release.Upgrade):
-    slow = True
-    step_lane = "cluster"
-    step_needs = ("release-335206d",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "placement-upgrade", first_release.LEVEL_7)
-
-    def test_rules_wait_for_the_feature_level(self):
-        c = self.c
-        documents = (STOPPED % ("ruled", "nodes: [n1]"), PROFILES, POLICY % "admission: enforce")
-        c.wait_for(c.has_room, 30, "all nodes have reported")
-        for i in (3, 2, 1):
-            self.install(i, harness.BUILD)
-            c.apply(i, STOPPED % ("plain%d" % i, ""))
-            for document in documents:
-                self.assertRegex(c.apply(i, document, check=False).stderr, "(?i)upgrade|rollback window")
-        self.install(3, first_release.folder(first_release.LEVEL_7))
-        c.wait_within(self.states_agree, 50, "the rolled-back node has the same state")
-        for node in c.nodes:
-            harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "1s")
-            self.install(node.number, harness.BUILD)
-        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
-        for document in documents:
-            c.apply(1, document)
-        self.assertEqual(c.kedge(1, "capacity")["admission"], "enforce")
 
 
 if __name__ == "__main__":

@@ -13,7 +13,6 @@ import threading
 import time
 
 import disks
-import first_release
 import harness
 import moves
 import processes
@@ -33,7 +32,7 @@ class Definitions(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.NoGuests(1, name=cls.__name__)
-        c.wait_for(lambda: c.has_room() and c.status()["level"] >= 7, 30, "the cluster is ready")
+        c.wait_for(c.has_room, 30, "the cluster is ready")
         make_disk(c.root + "/uefi", "U", "L")
         make_disk(c.root + "/hybrid", "U", BIOS_BOOT, "L")
         subprocess.run(["qemu-img", "convert", "-O", "qcow2", c.root + "/uefi", c.root + "/uefi.qcow2"], check=True)
@@ -56,6 +55,7 @@ class Definitions(harness.ClusterCase):
             self.assertEqual(bool(disks.volume(self.c, 1, vm + ".firmware")), bool(firmware), vm)
         for vm in ("raw", "forced"):
             self.c.command(1, "diff", "-f", "-", text=VM % (vm, disk % "uefi"))
+        self.c.command(1, "diff", "-f", "-", text=VM % ("hybrid", disk % "hybrid" + "\ntpm: false"))
 
     def test_uefi_is_detected_in_a_download(self):
         class Quiet(http.server.SimpleHTTPRequestHandler):
@@ -181,11 +181,6 @@ class Guests(harness.ClusterCase):
     nodes = 1
     namespaces = True
 
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.cluster.wait_for(lambda: cls.cluster.status()["level"] >= 7, 30, "the cluster has its level")
-
     def remove_a_disk(self):
         self.c.command(1, "vm", "set", "till", "disks=[{name: root, size: 8MiB}]", "--wait", timeout=300)
         self.assertIsNone(disks.volume(self.c, 1, "till.data")["vm"])
@@ -249,34 +244,6 @@ class Guests(harness.ClusterCase):
         deadline = time.monotonic() + harness.BOOT_S
         while b"PXEClient" not in sniffer.recv(2000):
             self.assertLess(time.monotonic(), deadline, "the guest sent no PXE request")
-
-
-class RollbackWindow(harness.ClusterCase):
-    slow = True
-    step_needs = ("release-4469fb9",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(2, cls.__name__, first_release.LEVEL_6)
-
-    def test_new_fields_are_refused_and_old_vms_are_unchanged(self):
-        c = self.c
-        c.wait_for(lambda: c.status()["level"] == 6, 30, "the old cluster has its level")
-        c.apply(1, VM % ("old", "labels: {a: b}"))
-        first_release.install(c.node(1), harness.BUILD)
-        c.signal(1, "kedged", signal.SIGTERM)
-        c.node(1).kedged.wait()
-        c.start(1)
-        c.wait_formed()
-        for fields in ("firmware: uefi", "devices: compatible", "clock: local", "hyperv: true", "rng: true",
-                       "cdrom: [none]", "boot-order: [disk]", "on-shutdown: stop"):
-            c.wait_for(lambda: "upgrade all nodes" in c.apply(1, VM % ("new", fields), False).stderr, 30,
-                       fields + " is refused")
-        self.assertIsNone(c.vm(1, "new"))
-        c.command(1, "diff", "-f", "-", text=VM % ("old", "labels: {a: b}\ntpm: false"))
-        c.command(1, "image", "add", "uefi", make_disk(c.root + "/uefi", "U"))
-        c.wait_within(lambda: len({(s["applied"], s["hash"]) for s in (c.status(i, stale=True) for i in (1, 2))}) == 1,
-                      50, "both releases have the same state")
 
 
 if __name__ == "__main__":

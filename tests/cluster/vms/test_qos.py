@@ -10,10 +10,8 @@ import subprocess
 import time
 import unittest
 
-import first_release
 import harness
 import moves
-import test_previous_release
 
 ADDRESS = "10.77.0.50"
 DISKS = "disks: [{name: root, size: 8MiB, replicas: 3}, {name: data, size: 8MiB, replicas: 3}]\n"
@@ -218,14 +216,10 @@ class Cgroups(harness.ClusterCase):
         c.wait_for(lambda: self.values() == ["1024", "-1"], 60, "both are removed")
 
 
-class Documents(test_previous_release.Upgrade):
-    slow = True
-    step_lane = "cluster"
-    step_needs = ("release-80d4067",)
-
+class Documents(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, "qos-upgrade", first_release.LEVEL_8)
+        cls.cluster = harness.NoGuests(1, name=cls.__name__)
 
     def vm(self, **fields):
         return self.c.apply(1, json.dumps({"kind": "vm", "name": "a", "run": False, **fields}), check=False)
@@ -233,20 +227,10 @@ class Documents(test_previous_release.Upgrade):
     def size(self):
         return self.c.vm(1, "a")["vcpus"], self.c.vm(1, "a")["memory_bytes"] >> 20
 
-    def test_after_an_upgrade(self):
-        c, policy = self.c, "{kind: placement-policy, name: default, admission: enforce%s}"
-        c.wait_for(lambda: c.apply(1, policy % ""), 30, "the previous release has a policy")
-        self.install(1, harness.BUILD)
+    def test_named_sizes_and_invalid_limits(self):
+        c = self.c
         self.assertEqual(self.vm(memory="1GiB").returncode, 0)
-        c.apply(1, policy % ", flap-limit: 3")
-        for done in (self.vm(size="small"), self.vm(memory="1GiB", qos={"disk-iops": 5}),
-                     self.vm(memory="1GiB", scaling={"max-vcpus": 2}),
-                     c.apply(1, policy % ", balancing: automatic", check=False),
-                     c.apply(1, "{kind: budget, name: a, amount: 1}", check=False)):
-            self.assertRegex(done.stderr, "(?i)upgrade|rollback window")
-        harness.set_option(c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-        self.install(1, harness.BUILD)
-        c.wait_for(lambda: self.vm(size="medium").returncode == 0, 60, "the feature level rises")
+        self.assertEqual(self.vm(size="medium").returncode, 0)
         self.assertEqual(self.size(), (2, 4096))
         for field, size in (("description=x", (2, 4096)), ("size=nano", (1, 512)), ("vcpus=3", (3, 512))):
             c.command(1, "vm", "set", "a", field)

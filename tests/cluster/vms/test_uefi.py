@@ -38,7 +38,7 @@ class Case(harness.ClusterCase):
     def setUpClass(cls):
         uefi_guest.build()
         cls.cluster = c = unprivileged.Cluster(3, namespaces=True, name=cls.__name__)
-        c.wait_for(lambda: c.has_room() and c.status()["level"] >= 7, 60, "the cluster is ready")
+        c.wait_for(c.has_room, 60, "the cluster is ready")
         c.command(1, "timing", "set", "wan")  # no false alarm pauses the preparation of a failover
         c.share_disks()
         for name in ("installer", "probe"):

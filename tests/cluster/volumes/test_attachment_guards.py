@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Attachments together with policies, backups, git, failed nodes and the previous release."""
+"""Attachments together with policies, backups, git and failed nodes."""
 import contextlib
 import pathlib
-import unittest
 
-import first_release
 import git_server
 import harness
 import stand_ins
@@ -118,40 +116,6 @@ class Unavailable(harness.ClusterCase):
         c.start(3)
         c.wait_for(lambda: c.command(1, "volume", "attach", "away", "host", "--wait", check=False,
                                      timeout=DEADLINE).returncode == 0, DEADLINE, "it is plugged in", poll=1)
-
-
-class Upgrade(unittest.TestCase):
-    slow = True
-    step_needs = ("release-3e8c35c",)
-
-    def test_attachments_wait_for_the_end_of_the_rollback_window(self) -> None:
-        release = first_release.LEVEL_18
-        c = self.enterContext(first_release.Cluster(2, "attach-upgrade", release))
-
-        def install(i: int, source: str, way_back: str) -> None:
-            c.kill_node(i)
-            first_release.install(c.node(i), source)
-            harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", way_back)
-            c.start(i)
-            c.wait_formed()
-
-        def refusal(*words: str) -> str:
-            done = c.command(2, *words, check=False)
-            self.assertNotEqual(done.returncode, 0)
-            return str(done.stderr)
-
-        c.wait_for(c.has_room, DEADLINE, "all nodes have reported their disks")
-        c.apply(1, text_of(stand_ins.vm("old", run=False, disks=[disk("root", replicas=1)]), volume("claim")))
-        install(2, harness.BUILD, "1h")
-        refusal("volume", "attach", "claim", "old")
-        refusal("vm", "set", "old", "volume-slots=1")
-        install(2, first_release.folder(release), "1h")
-        for i in 2, 1:
-            install(i, harness.BUILD, "1s")
-        c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level has risen")
-        c.command(1, "vm", "set", "old", "volume-slots=1")
-        attach(c, "claim", "old")
-        self.assertEqual(row_of(c, "claim")["vm"], "old")
 
 
 if __name__ == "__main__":

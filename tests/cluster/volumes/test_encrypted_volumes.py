@@ -18,7 +18,7 @@ class Field(harness.ClusterCase):
     def setUpClass(cls):
         super().setUpClass()
         c = cls.cluster
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 8, 120, "the cluster is ready")
+        c.wait_for(c.has_room, 120, "the cluster is ready")
         cls.too_early = c.apply(1, VOLUME % "early" + "encrypted: true\n", check=False)
         c.apply(1, VM % ("old", "{name: root, size: 4MiB}"))
         cls.addClassCleanup(encrypted.enable(c).close)

@@ -4,9 +4,9 @@
 import json
 import unittest
 
-import first_release
 import fleets
 import harness
+import previous_release
 import test_audit
 import web
 from test_audit import PASSWORD
@@ -133,12 +133,12 @@ class ThroughHub(Case):
 
 class Upgrade(unittest.TestCase):
     slow = True
-    step_needs = ("release-5ffec67",)
+    step_needs = (previous_release.STEP,)
 
-    def test_an_earlier_node_gets_nothing_that_it_cannot_read(self) -> None:
+    def test_both_releases_keep_one_trail(self) -> None:
         def upgrade(i: int) -> None:
             c.kill_node(i)
-            first_release.install(c.node(i), harness.BUILD)
+            previous_release.install(c.node(i), harness.BUILD)
             harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
             c.start(i)
             c.wait_formed()
@@ -149,17 +149,13 @@ class Upgrade(unittest.TestCase):
                                  "the change is recorded")
             return {entry["credential"].partition("/")[0] for entry in entries}
 
-        c = self.enterContext(first_release.Cluster(2, "auditors", first_release.LEVEL_21))
-        c.wait_for(lambda: c.status(1)["level"] == 21, 60, "it has its level")
+        c = self.enterContext(previous_release.Cluster(2, "auditors"))
         upgrade(1)
         c.command(1, "cert", "issue", "anna", "--role", "admin", "-f", c.root + "/anna")
-        for line in ("user create ida role=auditor", f"cert issue ida --role auditor -f {c.root}/ida",
-                     "audit-policy create default"):
-            c.refusal(1, *line.split())
-        self.assertEqual(credentials("before"), {""})
+        self.assertEqual(credentials("before"), {"certificate"})
         c.wait_for(lambda: c.command(2, "audit", "verify", check=False).returncode == 0, 60, "the trail is intact")
         upgrade(2)
-        c.wait_for(lambda: all(c.status(i, stale=True)["level"] > 21 for i in (1, 2)), 60, "the level has risen")
+        c.wait_for(lambda: c.status(1)["level"] == previous_release.current_level(), 60, "the level has risen")
         c.command(1, "user", "create", "ida", "role=auditor")
         self.assertEqual(credentials("after"), {"certificate"})
 

@@ -162,7 +162,7 @@ class Templates(unittest.TestCase):
         self.refuses(SHOP.read_bytes(), "already exists", *options)
         (self.dir / "disk.raw").write_bytes(bytes(510) + b"\x55\xaa" + bytes(2 ** 20 - 512))
         with harness.Cluster(2, namespaces=True, name="azure") as c:
-            c.wait_for(lambda: c.has_room() and c.status()["level"] >= 13, 120, "the cluster is ready")
+            c.wait_for(c.has_room, 120, "the cluster is ready")
             c.command(1, "image", "add", "debian-12", str(self.dir / "disk.raw"))
             self.assertIn("front", c.command(1, "apply", "--dry-run", "-f", str(self.dir / "out/vms.yaml")).stdout)
 

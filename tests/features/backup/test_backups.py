@@ -28,7 +28,7 @@ def target_yaml(name, path, extra=""):
 
 
 def wait_ready(c):
-    c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, 30, "the new cluster has its disks and its level")
+    c.wait_for(c.has_room, 30, "the new cluster has its disks")
 
 
 def alerts(c, i=1):

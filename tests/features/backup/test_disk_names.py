@@ -5,8 +5,8 @@ import glob
 import pathlib
 import re
 
-import first_release
 import harness
+import previous_release
 import stand_ins
 import test_backups
 from stand_ins import disk, text_of
@@ -51,12 +51,12 @@ def names(c, name):
 
 class Names(test_backups.StoppedVms):
     slow = True
-    step_needs = ("release-89b78be",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.Cluster(1, name=cls.__name__)
-        c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), 60, "the cluster has its level")
+        c.wait_for(lambda: c.status(1)["level"] == previous_release.current_level(), 60, "the cluster has its level")
         cls.add_target()
 
     def test_an_attached_volume_keeps_its_name_everywhere(self):
@@ -120,8 +120,8 @@ class Names(test_backups.StoppedVms):
         run(c, "vm", "kill", "hung", "--wait")
         self.assertEqual(serials(c, "hung"), ["root", "data", "more"])
 
-    def test_a_guest_of_an_earlier_release_keeps_its_serial_numbers(self):
-        c, old = self.c, self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_15))
+    def test_a_guest_of_the_previous_release_keeps_its_serial_numbers(self):
+        c, old = self.c, self.enterContext(previous_release.Cluster(1, "old"))
         disks = own("root"), {"name": "rescue", "volume": "x.root"}, {"name": "data", "volume": "orders"}
         test_backups.wait_ready(old)
         old.apply(1, text_of(volume("x.root"), volume("orders")) + "\n" +
@@ -134,10 +134,10 @@ class Names(test_backups.StoppedVms):
         self.assertEqual([serials(c, name) for name in ("aged", "copy")], [before] * 2)
 
         old.kill_node(1)
-        first_release.install(old.node(1), harness.BUILD)
+        previous_release.install(old.node(1), harness.BUILD)
         harness.set_option(old.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
         old.start(1)
-        old.wait_for(lambda: old.status(1)["level"] == first_release.current_level(), 60, "the level has risen")
+        old.wait_for(lambda: old.status(1)["level"] == previous_release.current_level(), 60, "the level has risen")
         define(old, "aged", *disks)
         self.assertEqual((names(old, "aged"), serials(old, "aged")), (["root", "rescue", "data"], before))
         define(old, "aged", *disks[:2])

@@ -14,8 +14,8 @@ import unittest
 from typing import Any
 
 import disks
-import first_release
 import harness
+import previous_release
 import stand_ins
 import test_instant
 from replicated import run, stores
@@ -164,10 +164,10 @@ class Unhelpful(Case):
 
 class PreviousRelease(unittest.TestCase):
     slow = True
-    step_needs = ("release-" + first_release.PREVIOUS[:7],)
+    step_needs = (previous_release.STEP,)
 
     def test_each_release_restores_what_the_other_has_saved(self) -> None:
-        old = self.enterContext(first_release.Cluster(1, "old", first_release.PREVIOUS))
+        old = self.enterContext(previous_release.Cluster(1, "old"))
         new = self.enterContext(contextlib.closing(stand_ins.Cluster(1, name="new")))
         image, content = pathlib.Path(old.root, "random.raw"), random.Random(1).randbytes(3 * MIB) + bytes(MIB)
         image.write_bytes(content)
@@ -181,7 +181,8 @@ class PreviousRelease(unittest.TestCase):
         old.apply(1, stand_ins.text_of(stand_ins.vm("till", run=False, disks=[disk])), True, "--wait")
         run(old, "backup", "run", "till")
         (first,) = old.kedge(1, "backup", "ls", "till")["points"]
-        self.assertFalse(glob.glob(old.root + "/nas/*/*/lookup"))
+        (lookup,) = glob.glob(old.root + "/nas/*/*/lookup")
+        shutil.rmtree(lookup)  # old repositories have none
         run(new, "restore", "till", "--instant")
         guest = test_instant.Guest(new, "till.root", content)
         self.addCleanup(guest.disconnect)

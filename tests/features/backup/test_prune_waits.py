@@ -13,7 +13,7 @@ VM = "kind: vm\nname: web\nmemory: 64MiB\nrun: false\nnetworks: []\ndisks: [{nam
 class LongReader(unittest.TestCase):
     def test_the_job_waits_for_an_export(self) -> None:
         c = self.enterContext(harness.NoGuests(1, name="prune-waits"))
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, 30, "the cluster has its disks and its level")
+        c.wait_for(c.has_room, 30, "the cluster has its disks")
         os.mkdir(c.root + "/nas")
         c.apply(1, "kind: backup-target\nname: nas\ntype: directory\npath: %s/nas\n---\n%s" % (c.root, VM), True,
                 "--wait")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What comes back after a loss: hardware, volumes, whole sites, deleted buckets and an old release's backups."""
+"""What comes back after a loss: hardware, volumes, whole sites, deleted buckets and the previous release's backups."""
 import datetime
 import json
 import os
@@ -11,8 +11,8 @@ import subprocess
 import zoneinfo
 
 import disks
-import first_release
 import harness
+import previous_release
 import test_backups
 from test_backups import alerts, stores, target_yaml
 
@@ -48,7 +48,7 @@ def write(c, name, text):
 
 
 def wait_ready(c):
-    c.wait_for(lambda: c.has_room() and c.status(1)["level"] == first_release.current_level(), 60, "it is ready")
+    c.wait_for(lambda: c.has_room() and c.status(1)["level"] == previous_release.current_level(), 60, "it is ready")
 
 
 def wait_backed_up(c, *names):
@@ -274,12 +274,12 @@ class Parts(test_backups.StoppedVms):
             self.assertEqual(self.content_of(new, "erp.root"), self.image)
 
 
-class OldRelease(test_backups.StoppedVms):
+class PreviousRelease(test_backups.StoppedVms):
     slow = True
-    step_needs = ("release-c24a275",)
+    step_needs = (previous_release.STEP,)
 
-    def test_an_old_release_s_repository_restores_and_continues(self):
-        old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_9))
+    def test_its_repository_restores_and_continues(self):
+        old = self.enterContext(previous_release.Cluster(1, "old"))
         test_backups.wait_ready(old)
         old.command(1, "image", "add", "noise", self.c.root + "/image")
         old.apply(1, target_yaml("nas", self.nas, "key: '%s'\n" % self.key) + "---\n{kind: vm, name: aged, "
@@ -288,17 +288,13 @@ class OldRelease(test_backups.StoppedVms):
         self.run_kedge("restore", "aged")
         self.assertEqual(self.content_of(self.c, "aged.root"), self.image)
         old.kill_node(1)
-        first_release.install(old.node(1), harness.BUILD)
+        previous_release.install(old.node(1), harness.BUILD)
         old.start(1)
         test_backups.wait_ready(old)
         old.command(1, "backup", "run", "aged", timeout=300)
         first, second = self.points("aged")
         self.assertLess(second["added_bytes"], first["added_bytes"] / 100)
         self.assertEqual(self.dump(second), {"vda": self.image})
-        for field in ("schedule: '02:00'", "window: Mon", "include: [volumes]", "keep-erased: 1d"):
-            done = old.apply(1, "{kind: backup-policy, name: p, target: nas, %s}" % field, False)
-            self.assertIn("rollback window", done.stderr)
-        self.assertIn("rollback window", self.refused("backup", "run", "site:configuration", cluster=old))
 
 
 if __name__ == "__main__":

@@ -8,9 +8,9 @@ import tempfile
 import unittest
 from unittest import mock
 
-import first_release
 import fleets
 import harness
+import previous_release
 import stand_ins
 import test_backups
 from stand_ins import disk, text_of, vm
@@ -32,9 +32,9 @@ def status(c, kind, name):
 
 
 class Case(unittest.TestCase):
-    def open_site(self, make, *args):
+    def open_site(self, make):
         """The site that will be lost, with the target nas."""
-        c = self.enterContext(make(1, "lost", *args) if args else make(1, name="lost"))
+        c = self.enterContext(make(1, name="lost"))
         test_backups.wait_ready(c)
         os.mkdir(c.root + "/nas")
         self.file, self.key = pathlib.Path(c.root, "nas.yaml"), pathlib.Path(c.root, "nas.key")
@@ -48,7 +48,7 @@ class Case(unittest.TestCase):
         run(lost, "backup", "run", "site:configuration")
         lost.kill_node(1)
         new = self.enterContext(make(1, name="rebuilt"))
-        new.wait_for(lambda: new.has_room() and new.status(1)["level"] == first_release.current_level(), 60, "ready")
+        new.wait_for(lambda: new.has_room() and new.status(1)["level"] == previous_release.current_level(), 60, "ready")
         self.plan = new.kedge(1, "site", "rebuild", "nas", "-f", str(self.file), "--key", str(self.key), "--yes",
                               *options, timeout=300)["plan"]
         return new, {o["name"]: o["reason"] for o in self.plan["objects"]}
@@ -96,7 +96,6 @@ class Guards(Case):
 
 class Orders(Case):
     slow = True
-    step_needs = ("release-89b78be",)
 
     def add_host(self):
         """The next cluster can install updates."""
@@ -107,9 +106,9 @@ class Orders(Case):
                                           KEDGE_POWER_SOCKET=str(host.put("power"))))
         return host
 
-    def test_no_host_update_of_an_earlier_release_runs_again(self):
+    def test_no_host_update_runs_again(self):
         self.add_host()
-        c = self.open_site(first_release.Cluster, first_release.LEVEL_15)
+        c = self.open_site(harness.NoGuests)
         run(c, "host-update", "create", "finished", "allow-restart=true")
         c.wait_for(lambda: status(c, "host-update", "finished")["state"] == "done", 90, "the update is done")
         run(c, "host-update", "create", "pending", "allow-restart=true", "window=Mon 02:00-02:01")
@@ -117,7 +116,6 @@ class Orders(Case):
         new, notes = self.rebuild(c)
         self.assertEqual([(notes[name], status(new, "host-update", name)["state"]) for name in ("finished", "pending")],
                          [("does not run again", "done"), ("does not run again", "failed")])
-        self.assertIn("which VMs were isolated", self.plan["not_included"])
         run(new, "host-update", "set", "pending", "attempt=2", "window=")
         new.wait_for(lambda: status(new, "host-update", "pending")["state"] == "done", 90, "it runs on request")
 

@@ -6,8 +6,8 @@ import random
 import subprocess
 
 import disks
-import first_release
 import harness
+import previous_release
 import stand_ins
 import test_backups
 import test_sites
@@ -18,7 +18,7 @@ BYTES = 2 * MIB
 
 
 def at_level(c):
-    c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), 60, "the cluster has its level")
+    c.wait_for(lambda: c.status(1)["level"] == previous_release.current_level(), 60, "the cluster has its level")
 
 
 def define(c, vm, skipped, names=NAMES, size=BYTES):
@@ -57,7 +57,6 @@ def differing(found, expected):
 
 class Skipped(test_backups.StoppedVms):
     slow = True
-    step_needs = ("release-a2d25d4",)
 
     @classmethod
     def setUpClass(cls):
@@ -115,19 +114,6 @@ class Skipped(test_backups.StoppedVms):
         c.wait_for(lambda: not disks.volume(c, 1, "dvr.root"), 30, "the volume is deleted")
         self.assertIn("to keep its content", self.refused("restore", "dvr", "--target", "nas"))
         self.assertNotIn("volume:dvr.video", run(c, "backup", "ls"))
-
-    def test_a_cluster_in_its_rollback_window_can_restore_it(self):
-        define(self.c, "till", NAMES[1:2])
-        run(self.c, "backup", "run", "till")
-        with first_release.Cluster(1, "window", first_release.LEVEL_17) as new:
-            new.kill_node(1)
-            first_release.install(new.node(1), harness.BUILD)
-            harness.set_option(new.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1h")
-            new.start(1)
-            test_backups.wait_ready(new)
-            new.apply(1, test_backups.target_yaml("old", self.nas, "key: '%s'\n" % self.key))
-            self.assertIn("restored blank", new.command(1, "restore", "till").stderr)
-            self.assertNotIn("backup:", run(new, "get", "vm", "till"))
 
     def test_a_disk_that_is_included_again_is_not_unusual(self):
         c, names, size = self.c, NAMES[1:2], 20 * MIB

@@ -33,13 +33,12 @@ class Backups(test_ui.UiCase):
         c = cls.cluster
         cls.add_user("otto", "operator")
         cls.add_user("vera", "viewer")
-        c.wait_for(lambda: c.status()["level"] >= 7, 30, "the cluster has its level")
         cls.image = random.Random(1).randbytes(MIB)
         pathlib.Path(c.root, "image").write_bytes(cls.image)
         c.command(1, "image", "add", "noise", c.root + "/image")
         cls.other = other = harness.NoGuests(1, name=cls.__name__ + "-other")
         cls.addClassCleanup(other.close)
-        other.wait_for(lambda: other.has_room() and other.status()["level"] >= 7, 30, "the other cluster is ready")
+        other.wait_for(other.has_room, 30, "the other cluster is ready")
         other.wait_for(lambda: other.command(1, "user", "password", "anna", "--role", "admin", text=PASSWORD), 30,
                        "the password is set")
         other.wait_for(web.Client(other.node(1)).is_up, 30, "HTTP is on")

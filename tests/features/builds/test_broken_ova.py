@@ -8,7 +8,7 @@ import shutil
 
 import harness
 import appliances
-import first_release
+import previous_release
 import stand_in
 
 
@@ -20,7 +20,7 @@ class Site(harness.NoGuests):
         node.bin = self.root + "/bin"
         os.chmod(self.root, 0o711)
         os.mkdir(node.bin)
-        first_release.install(node, harness.BUILD)
+        previous_release.install(node, harness.BUILD)
         shutil.copy2(harness.BUILD + "/kedge-convert", node.bin)
 
 

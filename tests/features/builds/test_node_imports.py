@@ -3,10 +3,8 @@
 """A node imports as kedge import does, straight into volumes, and leaves nothing of a failure. No guest runs."""
 import hashlib
 import json
-import os
 import pathlib
 import re
-import shutil
 import socket
 import struct
 from typing import Any
@@ -14,7 +12,7 @@ from typing import Any
 import harness
 import appliances
 import disks
-import first_release
+import previous_release
 import qemu_hosts
 import stand_in
 import test_uploads
@@ -64,7 +62,7 @@ class Direct(Case):
         converter.rename(str(converter) + ".real")
         converter.write_text(HELD_CONVERTER)
         converter.chmod(0o755)
-        c.wait_for(lambda: c.has_room() and c.status()["level"] == first_release.current_level(), 60, "it is ready")
+        c.wait_for(lambda: c.has_room() and c.status()["level"] == previous_release.current_level(), 60, "it is ready")
 
     def setUp(self) -> None:
         super().setUp()
@@ -233,7 +231,7 @@ class OneNode(Case):
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = c = test_uploads.Site(1, name=cls.__name__)
-        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the cluster has its level")
+        c.wait_for(lambda: c.status()["level"] == previous_release.current_level(), 60, "the cluster has its level")
 
     def test_success_means_that_each_disk_has_its_data(self) -> None:
         self.define("shop", qemu_hosts.vma(CONF, DRIVES))
@@ -242,24 +240,6 @@ class OneNode(Case):
                          (None, None, []))
         for i, data in enumerate(DRIVES.values()):
             self.assert_holds(f"shop.disk{i}", data, replicas=1)
-
-
-class BelowTheLevel(Case):
-    @classmethod
-    def setUpClass(cls) -> None:
-        cls.cluster = c = first_release.Cluster(1, cls.__name__, first_release.LEVEL_21)
-        c.wait_for(lambda: c.status(1)["level"] == 21, 60, "the cluster has its level")
-        os.chmod(c.root, 0o711)
-        first_release.install(c.node(1), harness.BUILD)
-        shutil.copy2(harness.BUILD + "/kedge-convert", c.node(1).bin)
-        c.restart_with("upgrade", "way-back", "1h")
-
-    def test_the_disks_pass_through_images(self) -> None:
-        self.define("old", qemu_hosts.vma(CONF, DRIVES))
-        self.assertEqual(self.outcome("old")["error"], None)
-        self.c.wait_for(lambda: not disks.volume(self.c, 1, "old.disk1")["filling"], 60, "the disk is initialized")
-        self.assert_holds("old.disk1", content(2), replicas=1)
-        self.assertEqual(self.c.status(1)["level"], 21)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import shutil
 import harness
 import appliances
 import disks
-import first_release
+import previous_release
 import web
 
 
@@ -22,7 +22,7 @@ class Site(harness.NoGuests):
         if not os.path.exists(node.bin):
             os.chmod(self.root, 0o711)
             os.mkdir(node.bin)
-            first_release.install(node, harness.BUILD)
+            previous_release.install(node, harness.BUILD)
             for name in ("kedge-convert", "kedge-web"):
                 if not os.path.exists(os.path.join(node.bin, name)):
                     shutil.copy2(os.path.join(harness.BUILD, name), node.bin)
@@ -40,7 +40,7 @@ class Uploads(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = Site(2, name=cls.__name__)
-        c.wait_for(lambda: c.has_room() and c.status()["level"] >= 18, 60, "the cluster is ready")
+        c.wait_for(c.has_room, 60, "the cluster is ready")
         cls.api = web.client(c, 2)  # the first attempt of another job would go to n1
 
     def disk(self, seed, driver="vmdk", options=None):

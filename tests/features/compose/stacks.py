@@ -37,9 +37,9 @@ class Stacks(Containers):
         self.write({"compose.yaml": json.dumps({"x-kedge": {"memory": "160MiB", "disk-size": "64MiB", "replicas": 1},
                                                 "services": services, "volumes": {"one": None, "two": None}})})
 
-    def load(self, *args, programs=harness.BUILD):
+    def load(self, *args):
         """Returns both outputs."""
-        done = subprocess.run([programs + "/kedge", "import", str(self.directory), "--timeout", "600", *args],
+        done = subprocess.run([harness.BUILD + "/kedge", "import", str(self.directory), "--timeout", "600", *args],
                               env={**os.environ, "KEDGE_DIR": self.c.node(1).dir}, input="", capture_output=True,
                               text=True, timeout=900, check=False)
         if done.returncode:

@@ -67,7 +67,7 @@ class SecondSite(Files):
     def test_a_standby_has_the_data_and_the_pending_files(self):
         self.begin("site")
         a, b = self.c, self.enterContext(harness.Cluster(1, name="second"))
-        b.wait_for(lambda: b.has_room() and b.status(1)["level"] >= 20, 60, "the site is ready")
+        b.wait_for(b.has_room, 60, "the site is ready")
         self.write({"key": "first"})
         self.apply(self.vm)
         self.shell("printf own >/keys/own; sync")

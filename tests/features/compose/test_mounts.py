@@ -8,9 +8,7 @@ import subprocess
 
 import stacks
 
-import first_release
 import harness
-import test_previous_release
 
 
 class Mounts(stacks.Stacks):
@@ -77,6 +75,36 @@ class Mounts(stacks.Stacks):
         self.assertIn("/data are gone at the source, but stay", self.load("--restart"))
         self.assertEqual(self.shell("cat /version /db/seed /db/table /data/flows /data/base"), "21rowownb")
 
+    def test_an_update_renews_the_root_and_keeps_the_mounts(self):
+        def describe(version, **more):
+            self.describe(app={"image": self.push(version, {"db": None}, Volumes={"/db": {}}),
+                               "environment": ["PASSWORD=monday"], "volumes": ["./data:/data", "one:/one"], **more})
+
+        self.begin("root")
+        self.write({"data/sub/settings": "s"})
+        os.chown(self.directory / "data/sub", 1000, 1000)
+        describe("1")
+        self.load()
+        self.shell("printf 1 >/data/own; printf 2 >/one/own; printf 3 >/db/own; echo 4 >/mine; sync")
+        self.run_kedge("secret", "set", self.vm + ".PASSWORD", "value=-", text="tuesday")
+        self.c.wait_for(lambda: self.pending() == "secrets", 60, "the new password waits")
+        self.assertEqual(self.log().count("started"), 1)
+        describe("skipped")
+        self.load()  # the container never boots from this image
+        describe("2")
+        self.load("--restart")
+        self.assertEqual(self.shell("cat /version /data/sub/settings /data/own /one/own /db/own"), "2s123")
+        self.assertEqual(self.shell("test ! -e /mine; stat -c %u /data/sub"), "1000\n")
+        self.assertRegex(self.load(), "vm root-app: unchanged")
+
+        kept = {"x-kedge": {"root": "keep"}}
+        describe("2", **kept)
+        self.load("--restart")
+        self.shell("echo 5 >/mine; sync")
+        describe("2", working_dir="/data", **kept)
+        self.load("--restart")
+        self.assertEqual(self.shell("cat /mine"), "5\n")
+
     def test_a_full_disk_does_not_prevent_the_start(self):
         self.begin("full")
         self.describe(app={"image": self.push("1"), "volumes": ["./data:/data"], "x-kedge": {"disk-limit": "64MiB"}})
@@ -120,70 +148,6 @@ class Mounts(stacks.Stacks):
         self.run_kedge("vm", "stop", self.vm, "--wait")
         self.load()
         self.assertEqual(self.shell("test ! -e /one; cat /two/.wh.table"), "rows")
-
-
-class FromLevel19(stacks.Stacks, test_previous_release.Upgrade):
-    slow = True
-    step_needs = ("container-kernel", "release-0dab8e4")
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, "old-stack", first_release.LEVEL_19, namespaces=True, on_tmpfs=True)
-
-    def old_client(self):
-        """With the kedge-init of its release."""
-        directory = self.c.root + "/client"
-        os.mkdir(directory)
-        subprocess.run(f"git -C {harness.ROOT} archive {first_release.LEVEL_19} cli/container/init | tar -x && "
-                       "cc -static -D_GNU_SOURCE -I. -o kedge-init cli/container/init/*.c", shell=True, check=True,
-                       cwd=directory)
-        for path in (first_release.folder(first_release.LEVEL_19) + "/kedge", harness.BUILD + "/kedge-container",
-                     harness.BUILD + "/kedge-layers"):
-            shutil.copy2(path, directory)
-        return directory
-
-    def test_a_stack_keeps_running_and_keeps_its_data(self):
-        def describe(version, script, **more):
-            image = self.push(version, {"data/flows": b"sample " + version.encode(), "db": None}, Volumes={"/db": {}},
-                              Cmd=["/bin/sh", "-c", script + stacks.IDLE])
-            self.describe(app={"image": image, "environment": ["PASSWORD=monday"],
-                               "volumes": ["./data:/data", "one:/one", "./app.conf:/app.conf:ro", "./stale:/live"],
-                               **more})
-
-        c = self.c
-        self.begin("old")
-        c.wait_for(lambda: c.status(1)["level"] == 19, 60, "the cluster has its level")
-        self.write({"data/flows": "f", "data/sub/settings": "s", "app.conf": "c", "stale/db": "\0", "stale/wal": ""})
-        os.chown(self.directory / "data/sub", 1000, 1000)
-        first = "printf 1 >/data/own; printf 2 >/one/own; printf 3 >/db/own; echo 4 >/live/db; echo 5 >>/mine; sync; "
-        describe("1", first)
-        self.load(programs=self.old_client())
-        c.wait_for(lambda: "started" in self.log(), 400, "it runs", poll=1)
-        with self.assertRaisesRegex(harness.KedgeError, "requires cluster feature level 20"):
-            self.load()
-        harness.set_option(c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-        harness.set_option(c.node(1).dir + "/kedge.conf", "volumes", "overcommit", "1000%")
-        self.install(1, harness.BUILD)
-        c.wait_for(lambda: c.status()["level"] >= 20, 120, "the level rises")
-        self.run_kedge("wait", "vm", self.vm, "--timeout", "200")  # which fails if it needs a restart
-        self.run_kedge("secret", "set", self.vm + ".PASSWORD", "value=-", text="tuesday")
-        c.wait_for(lambda: self.pending() == "secrets", 60, "the new password waits")
-        self.assertEqual(self.log().count("started"), 1)
-        with self.assertRaisesRegex(harness.KedgeError, "kedge vm pull"):
-            self.run_kedge("vm", "exec", self.vm, "--", "true")
-        describe("skipped", "")
-        self.load()  # the container never boots from this image
-        for version in "23":
-            describe(version, "")
-            self.assertEqual(re.findall(r"conflict: (\S+)", self.load("--restart")), ["/live/db"])
-            self.assertEqual(self.shell("ls /live; cat /live/db; stat -c %u /data/sub").split(), ["db", "4", "1000"])
-            self.assertEqual(self.shell("cd /data; cat /version flows sub/settings /app.conf own /one/own /db/own"),
-                             version + "fsc123")
-            self.assertRegex(self.load(), "vm old-app: unchanged")
-            self.shell("test ! -e /mine")
-        describe("1", first, **{"x-kedge": {"root": "keep"}})
-        self.load("--restart")
-        c.wait_for(lambda: self.shell("cat /mine").split() == ["5", "5"], 60, "what it wrote into its root is back")
 
 
 if __name__ == "__main__":

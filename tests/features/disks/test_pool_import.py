@@ -6,7 +6,6 @@ import pathlib
 import shutil
 
 import disks
-import first_release
 import harness
 import moving_disks
 import pools
@@ -196,31 +195,29 @@ class Reset(moving_disks.Case):
                 self.assertIn(str(files), done.stderr)
 
 
-class Upgrade(moving_disks.Case):
+class WithoutLabels(moving_disks.Case):
     slow = True
-    step_needs = ("release-0dab8e4",)
-
-    def restart(self, way_back: str) -> None:
-        self.c.kill_node(1)
-        first_release.install(self.c.node(1), harness.BUILD)
-        harness.set_option(self.c.node(1).dir + "/kedge.conf", "upgrade", "way-back", way_back)
-        self.c.start(1)
-        self.io(1, "video", "read", OLD)
 
     def names(self, directory: str) -> list[str]:
         listing = pools.run(harness.BUILD + "/kedge-vol", "--inspect", self.c.node(1).dir + directory, "--json")
         return [files["volume"] for files in json.loads(listing)["files"]]
 
-    def test_pools_get_their_labels_after_the_rollback_window(self) -> None:
-        self.begin(first_release.Cluster(1, "labels", first_release.LEVEL_19), 1)
+    def wait_labels(self) -> None:
+        self.until(lambda: self.names("/pools/hdd") + self.names("/volumes") == ["video", "root"], "they have labels")
+
+    def test_old_replicas_get_labels(self) -> None:
+        self.begin(harness.NoGuests(1, name="labels"), 1)
         self.c.apply(1, "{kind: volume, name: root, size: 4MiB, replicas: 1}")
         self.create("video", 1)
+        self.wait_labels()
         superblock = (self.files(1, "video") / "meta").read_bytes()[:4096]
-        self.restart("1h")
-        self.assertEqual(self.names("/pools/hdd"), [None])
-        self.assertIn("rollback window", self.c.command(1, "pool", "import", "hdd", check=False).stderr)
-        self.restart("1s")
-        self.until(lambda: self.names("/pools/hdd") + self.names("/volumes") == ["video", "root"], "they have labels")
+        self.c.kill_node(1)
+        for label in self.files(1, "video") / "label", *pathlib.Path(self.c.node(1).dir).glob("volumes/*/label"):
+            label.unlink()
+        self.assertEqual(self.names("/pools/hdd") + self.names("/volumes"), [None, None])
+        self.c.start(1)
+        self.io(1, "video", "read", OLD)
+        self.wait_labels()
         self.assertEqual((self.files(1, "video") / "meta").read_bytes()[:4096], superblock)
         self.wait_whole("video")
 

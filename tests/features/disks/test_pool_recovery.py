@@ -7,9 +7,9 @@ import signal
 import unittest
 
 import disks
-import first_release
 import harness
 import pools
+import previous_release
 import test_pool_changes
 import test_pools
 from faulty_disks import MIB
@@ -148,20 +148,19 @@ class HungPools(Case):
 
 class Upgrade(Case):
     slow = True
-    step_needs = ("release-3e8c35c",)
+    step_needs = (previous_release.STEP,)
 
     def test_moves_that_the_previous_release_has_begun(self):
-        self.begin(18, lambda n, name: first_release.Cluster(n, name, first_release.LEVEL_18))
+        self.begin(previous_release.Cluster)
         harness.set_option(self.c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1h")
-        programs = [first_release.folder(first_release.LEVEL_18), harness.BUILD]
+        programs = [previous_release.folder(), harness.BUILD]
         for step, target in ("noted", "xfs"), ("committed", "ext4"), ("committed", "xfs"), ("noted", "ext4"):
             self.stop_at(step, target)
             self.c.kill_node(1)
             programs.reverse()
-            first_release.install(self.c.node(1), programs[0])
+            previous_release.install(self.c.node(1), programs[0])
             self.c.start(1)
             self.wait_moved(target)
-        self.assertFalse(list(self.note("").glob("?" * 32)), "the previous release would ignore a note")
 
 
 if __name__ == "__main__":

@@ -11,7 +11,6 @@ from unittest import mock
 
 import disks
 import faulty_disks
-import first_release
 import harness
 import nbd
 import pools
@@ -116,14 +115,12 @@ class Moves(unittest.TestCase):
 
     slow = True
 
-    def begin(self, level=None, cluster=harness.NoGuests):
+    def begin(self, cluster=harness.NoGuests):
         self.steps = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch.dict(os.environ, LD_PRELOAD=harness.BUILD + "/stop_in_move.so",
                                           KEDGE_TEST_STEPS=str(self.steps), ASAN_OPTIONS=os.environ.get(
                                               "ASAN_OPTIONS", "") + ":verify_asan_link_order=0"))
         c = self.c = self.enterContext(cluster(1, name="pool-moves"))
-        c.wait_for(lambda: c.status(1)["level"] == (level or first_release.current_level()), DEADLINE,
-                   "it has its level")
         self.pools = {kind: Pool(self, 1, kind, kind) for kind in ("xfs", "ext4")}
         c.wait_for(c.has_room, DEADLINE, "the node has reported its disk")
         for pool in self.pools.values():

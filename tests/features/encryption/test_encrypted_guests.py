@@ -271,7 +271,7 @@ class Copies(Case):
         os.mkdir(c.root + "/nas")
         target = "kind: backup-target\nname: nas\ntype: directory\npath: %s/nas\nkey: '%s'\n" % (c.root, marker())
         for site in (c, cls.plain):
-            site.wait_for(lambda s=site: s.has_room() and s.status(1)["level"] >= 8, DEADLINE, "the cluster is ready")
+            site.wait_for(site.has_room, DEADLINE, "the cluster is ready")
             site.apply(1, target)
             site.id = site.kedge(1, "site", "vms")["cluster"]
         run(c, "image", "add", "base", c.root + "/base.img")

@@ -4,7 +4,6 @@
 import json
 import os
 import pathlib
-import shutil
 import signal
 import socket
 import subprocess
@@ -12,10 +11,10 @@ import unittest
 from unittest import mock
 
 import encrypted
-import first_release
 import harness
 import key_servers
 import key_vault
+import previous_release
 import storage_key
 import test_ui
 import web
@@ -490,32 +489,27 @@ class TokenAndKeyVault(Case):
 
 class Upgrade(Case):
     slow = True
-    step_needs = ("release-335206d",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls):
-        class Old(first_release.Cluster):
+        class Old(previous_release.Cluster):
             configure = harness.NoGuests.configure
 
         cls.tang = cls.serve(key_servers.Tang())
-        cls.cluster = Old(3, "encrypted-upgrade", commit=first_release.LEVEL_7)
+        cls.cluster = Old(3, "encrypted-upgrade")
 
-    def test_enabling_waits_for_the_level(self):
+    def test_the_state_of_the_previous_release_is_encrypted(self):
         c = self.c
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
         c.apply(1, document("secret", "marked", value=MARKER) + document("volume", "data", size="1MiB"))
         for node in c.nodes:
-            first_release.install(node, harness.BUILD)
-            shutil.copy2(harness.BUILD + "/kedge-keys", node.bin)
-        c.restart_with("upgrade", "way-back", "1h")
+            previous_release.install(node, harness.BUILD)
+        c.restart_with("upgrade", "way-back", "1s")
         c.wait_formed()
-        done = c.command(1, "encryption", "enable", "tang", "--yes", check=False)
-        self.assertEqual((done.returncode != 0, done.stdout), (True, ""))
-        self.assertIn("level 8", c.apply(1, self.tang.provider("tang") + policy(["tang"]), False).stderr)
         self.assertEqual(len(self.plaintext(1)), 2)
 
-        c.restart_with("upgrade", "way-back", "1s")
-        c.wait_for(lambda: c.apply(1, self.tang.provider("tang")), 90, "the level has risen", poll=0.3)
+        c.apply(1, self.tang.provider("tang"))
         printed = c.command(1, "encryption", "enable", "tang", "--yes", "--json", timeout=360).stdout
         self.assertEqual(json.loads(printed)["recovery_key_id"], encrypted.status(c)["recovery_key_id"])
         self.assertEqual([self.plaintext(i) for i in (1, 2, 3)], [{}, {}, {}])

@@ -31,8 +31,7 @@ class KeyProviders(harness.ClusterCase):
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, {**cls.tpm.environment, **cls.hsm.environment}))
         if key_servers.has_vault():
             cls.vault = cls.enterClassContext(key_servers.Vault())
-        cls.cluster = c = harness.NoGuests(3, name=cls.__name__)
-        c.wait_for(lambda: all(c.status(n.number, stale=True)["level"] >= 8 for n in c.nodes), DEADLINE, "level 8")
+        cls.cluster = harness.NoGuests(3, name=cls.__name__)
 
     def setUp(self):
         super().setUp()

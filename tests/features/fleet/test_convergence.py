@@ -6,9 +6,9 @@ import os
 import random
 import subprocess
 
-import first_release
 import fleets
 import harness
+import previous_release
 import test_rollouts
 from stand_ins import text_of
 from test_rollouts import rollout, site
@@ -192,12 +192,12 @@ class Seeded(Case):
                 self.assertEqual(found.returncode == 0, other == name, (name, other))
 
 
-class EarlierRelease(Case):
+class PreviousRelease(Case):
     slow = True
-    step_needs = ("release-11f8fa7",)
+    step_needs = (previous_release.STEP,)
 
-    def test_its_sites_take_the_rollouts_that_they_can(self):
-        old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_20))
+    def test_its_sites_take_the_same_rollouts(self):
+        old = self.enterContext(previous_release.Cluster(1, "old"))
         test_rollouts.enrol(self.c, "b", old)
         new = self.add_site("a")
         self.apply(rollout(vm(description="${values.text}"), values={"text": "1"}, **{"correct-drift": True}),
@@ -205,21 +205,10 @@ class EarlierRelease(Case):
         self.assertEqual([described(new), described(old)], ["1", "1"])
         self.apply(rollout(vm(description="2", **{"cloud-init": {"user-data": "u"}}),
                            {"kind": "file", "name": "u", "text": "#cloud-config\nhostname: ${site.name}\n"}), wait=True)
-        self.wait_reason("site b: upgrade it")
-        self.assertEqual([described(new), described(old)], ["2", "1"])
-        self.apply(rollout(vm(description="3")), wait=True)
+        self.assertEqual([described(new), described(old)], ["2", "2"])
+        inline = {"cloud-init": {"user-data": "#cloud-config\npassword: marker\n"}}
+        self.apply(rollout(vm(description="3", **inline)), wait=True)
         self.assertEqual([described(new), described(old)], ["3", "3"])
-
-
-class PreviousRelease(Case):
-    slow = True
-    step_needs = ("release-5ffec67",)
-
-    def test_its_sites_get_no_inline_user_data(self):
-        old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_21))
-        test_rollouts.enrol(self.c, "b", old)
-        self.apply(rollout(vm(**{"cloud-init": {"user-data": "#cloud-config\npassword: marker\n"}})))
-        self.wait_reason("site b: upgrade it")
         self.assertNotIn("marker", self.c.command(1, "fleet", "status", "b").stdout)
 
 

@@ -9,6 +9,7 @@ import subprocess
 
 import fleets
 import harness
+import previous_release
 import rpc
 import web
 
@@ -246,7 +247,7 @@ class Isolation(HubCase):
         self.assertFalse(self.connects("b", key))
         self.assertNotIn(key, self.c.command(1, "get", "fleet-site").stdout
                          + self.c.command(1, "fleet-site", "show", "a", "--json").stdout)
-        for alpn in ("kedge-ctl/1", "kedge-peer/9", "kedge-join/1", "kedge-bulk/1"):
+        for alpn in ("kedge-ctl/1", f"kedge-peer/{previous_release.current_level()}", "kedge-join/1", "kedge-bulk/1"):
             with fleets.Peer(self.c, "site:a", key, alpn) as peer:
                 peer.write(rpc.pack([0, 1, "status", [{}]]))
                 self.assertIsNone(peer.read(1), alpn)

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""One command ends a person's access at every site: offline ones, those that refuse, and earlier releases."""
+"""One command ends a person's access at every site: offline ones, those that refuse, and the previous release."""
 import json
 import unittest
 
-import first_release
 import fleets
 import harness
 import oidc_servers
+import previous_release
 import rpc
 import test_fleet
 import web
@@ -181,20 +181,16 @@ class Provider(Case):
         self.wait_ended(otto[1])
 
 
-class EarlierRelease(Case):
+class PreviousRelease(Case):
     nodes = 1
     slow = True
-    step_needs = ("release-5ffec67",)
+    step_needs = (previous_release.STEP,)
 
-    def test_it_stays_open_until_the_upgrade(self):
-        old = self.add_site("old", "--role", "admin", cluster=first_release.Cluster(1, "old", first_release.LEVEL_21))
+    def test_access_ends_at_its_site(self):
+        old = self.add_site("old", "--role", "admin", cluster=previous_release.Cluster(1, "old"))
         anna = web.client(old, user="anna")
-        self.assertRegex(self.revoke("anna").stdout, r"old +outdated .* upgrade it")
         self.assertTrue(works(anna))
-        first_release.install(old.node(1), harness.BUILD)
-        old.kill_node(1)
-        harness.set_option(old.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-        old.start(1)
+        self.revoke("anna")
         self.wait_states("anna", old="ended")
         self.wait_ended(anna)
 

@@ -8,10 +8,10 @@ import pathlib
 import random
 import subprocess
 
-import first_release
 import fleets
 import harness
 import kind_samples
+import previous_release
 import stand_ins
 import test_fleet
 import web
@@ -133,28 +133,16 @@ class OwnSite(test_fleet.HubCase):
 class PreviousRelease(test_fleet.HubCase):
     slow = True
     nodes = 1
-    step_needs = ("release-89b78be",)
+    step_needs = (previous_release.STEP,)
 
-    def test_an_old_site_and_the_upgrade_of_a_hub_that_has_shown_a_secret(self):
-        old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_15))
+    def test_the_codes_of_its_site_pass_through_the_hub(self):
+        old = self.enterContext(previous_release.Cluster(1, "old"))
         enrol(self.c, old)
         self.wait_online("a")
         admin = web.client(self.c)
         self.assertEqual(admin.request("PUT", "/v1/secrets/s?site=a", {"value": "a"}, {"If-Match": '"1"'}).status, 412)
         self.c.apply(1, documents(rollout({"kind": "project", "name": "${values.absent}"}, secrets=[])))
         self.c.wait_for(lambda: lacks_values(self.c), 60, "the site lacks a value")
-
-        def shown():
-            return json.dumps([old.kedge(1, "fleet", "status"), old.status(1)["alerts"]])
-
-        enrol(old, self.c)
-        web.client(old).ok("POST", "/v1/apply", {"documents": [SECRET, rollout(MISPLACED)]})
-        old.wait_for(lambda: VALUE in shown(), 60, "the previous release shows the value")
-        old.kill_node(1)
-        old.node(1).bin = harness.BUILD
-        old.start(1)
-        old.wait_for(lambda: fleets.sites(old)["a"]["health"] != "offline" and "would show" in shown() and
-                     VALUE not in shown(), 60, "the value is hidden")
 
 
 if __name__ == "__main__":

@@ -4,9 +4,9 @@
 import json
 import time
 
-import first_release
 import fleets
 import harness
+import previous_release
 import stand_ins
 import test_fleet
 from stand_ins import disk, effects, text_of
@@ -118,10 +118,10 @@ class Rings(Case):
 
 class MixedReleases(Case):
     slow = True
-    step_needs = ("release-c24a275",)
+    step_needs = (previous_release.STEP,)
 
     def test_an_old_site_an_old_hub_and_their_upgrade(self):
-        old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_9))
+        old = self.enterContext(previous_release.Cluster(1, "old"))
         enrol(self.c, "a", old)
         enrol(old, "b", self.c)
         document = till(run=False, description="${values.text}")
@@ -129,20 +129,13 @@ class MixedReleases(Case):
         self.assertEqual(self.c.vm(1, "till")["description"], "down")
         self.apply(site("a", values={"text": "up"}), rollout(document, restart=True), wait=True)
         self.assertEqual(old.vm(1, "till")["description"], "up")
-        self.apply(site("a", values={"text": "x" * 100}))
-        self.wait_reason("upgrade it for values")
-        self.assertIn("vm 'till' was not deleted: a node's release is too old for --dry-run",
-                      old.command(1, "delete", "vm", "till", "--dry-run", check=False).stderr)
         old.kill_node(1)
         old.node(1).bin = harness.BUILD
         old.start(1)
+        self.apply(site("a", values={"text": "x" * 100}))
+        old.wait_for(lambda: old.vm(1, "till")["description"] == "x" * 100, 90, "the upgraded site gets the value")
         self.wait_rollout(name="r", state="complete", passed=1)
-        self.assertEqual(old.vm(1, "till")["description"], "x" * 100)
         old.command(1, "wait", "fleet-rollout", "r")
-        for newer in (till(protect=True), till(labels={"a/b": "c"}), till(firewall=[{"from": "any"}] * 17),
-                      site("b", values={"text": "x" * 100}), rollout(document, restart=True),
-                      stand_ins.vm("v", firmware="uefi", memory="1g", disks=[disk("d%d" % i) for i in range(8)])):
-            self.assertRegex(old.apply(1, text_of(newer), False).stderr, "rollback window")
 
 
 if __name__ == "__main__":

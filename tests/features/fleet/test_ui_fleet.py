@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The fleet page of the web UI. One node; no guest runs."""
-import first_release
 import fleets
 import harness
+import previous_release
 import stand_ins
 import test_ui
 from monitoring import exported
@@ -24,7 +24,7 @@ class Fleet(Case):
             peer.report("<b>markup</b>", (3, 2, 0))
             stand_ins.call(self.c.node(1), "resource.apply", session=1, num=1,
                            documents=[{"kind": "fleet-rollout", "name": "tills", "documents": "kind: ["}])
-            for text in ("<b>markup</b>", "2 violations", "0.5.0", "stopped"):
+            for text in ("<b>markup</b>", "2 violations", "0.12.0", "stopped"):
                 self.b.shows(text, "main")
         self.b.shows("Last seen", "main")
 
@@ -60,19 +60,19 @@ class Fleet(Case):
         c.wait_for(lambda: series not in exported(c, 1), 60, "an offline site has no figure")
 
 
-class OlderRelease(Case):
+class PreviousRelease(Case):
     slow = True
-    step_needs = ("release-c24a275",)
+    step_needs = (previous_release.STEP,)
 
-    def test_hub_with_an_older_release(self):
-        hub = self.enterContext(first_release.Cluster(1, "Fleet-hub", first_release.LEVEL_9))
+    def test_hub_with_the_previous_release(self):
+        hub = self.enterContext(previous_release.Cluster(1, "Fleet-hub"))
         self.c.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "new"), timeout=90)
         self.addCleanup(self.c.command, 1, "fleet-link", "rm", "hub")
         self.assertEqual(hub.wait_for(lambda: fleets.sites(hub)["new"]["report"], 60, "the report")["nodes"], 1)
 
-    def test_site_with_an_older_release(self):
+    def test_site_with_the_previous_release(self):
         b, c = self.b, self.c
-        site = self.enterContext(first_release.Cluster(1, "Fleet-site", first_release.LEVEL_9))
+        site = self.enterContext(previous_release.Cluster(1, "Fleet-site"))
         site.apply(1, "{kind: vm, name: giant, memory: 4TiB, run: false, networks: []}")
         site.command(1, "vm", "start", "giant")
         site.command(1, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(c, "old"), timeout=90)
@@ -82,10 +82,6 @@ class OlderRelease(Case):
         b.click("With the CLI", "[data-code=vm-not-running] summary")
         b.shows("kedge --site old vm show giant", ".remedy")
         b.shows("Recent failovers", "main")
-        self.assertNotIn("Upgrade all nodes", b.text("main"))
-        for address in ("nodes/n1/storage", "management-addresses", "incidents", "availability"):
-            b.go(address)
-            b.shows("Upgrade all nodes of the site old", "main")
         b.click("Back to the hub")
 
 

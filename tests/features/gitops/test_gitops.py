@@ -33,8 +33,7 @@ class GitOps(harness.ClusterCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = c = harness.NoGuests(3, name=cls.__name__)
-        c.wait_for(lambda: all(c.status(n.number, stale=True)["level"] >= 8 for n in c.nodes), DEADLINE, "level 8")
+        cls.cluster = harness.NoGuests(3, name=cls.__name__)
 
     def setUp(self):
         super().setUp()

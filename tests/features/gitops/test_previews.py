@@ -35,7 +35,7 @@ class Previews(harness.ClusterCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = c = stand_ins.Cluster(1, namespaces=True, name="previews")
-        c.wait_for(lambda: c.status(1)["level"] >= 16 and c.has_room(), 60, "the node is ready")
+        c.wait_for(c.has_room, 60, "the node is ready")
 
     def setUp(self) -> None:
         super().setUp()

@@ -39,7 +39,7 @@ class Grants(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = Cluster(3, name=cls.__name__)
-        c.wait_for(lambda: c.has_room() and c.status()["level"] >= 8, 60, "the cluster is ready")
+        c.wait_for(c.has_room, 60, "the cluster is ready")
         cls.node = c.node(c.wait_for(c.leader, 60, "there is a leader") % 3 + 1)
         cls.admin = web.client(c, cls.node.number)
 

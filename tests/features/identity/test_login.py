@@ -8,11 +8,9 @@ import pathlib
 import re
 import shutil
 import socket
-import subprocess
 import unittest
 import urllib.parse
 
-import first_release
 import harness
 import oidc_servers
 import rpc
@@ -297,29 +295,6 @@ class Login(harness.ClusterCase):
         done = self.laptop.through(leader, "logout")
         self.assertEqual(done.returncode, workstation.UNREACHABLE, done.stderr)
         self.assertIn("was not revoked", done.stderr)
-
-
-class EarlierRelease(harness.ClusterCase):
-    slow = True
-    step_needs = ("release-335206d",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, "login-level-7", first_release.LEVEL_7)
-
-    def status_as(self, common_name):
-        pki, path = self.c.node(1).dir + "/pki/", self.c.root + "/client"
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=%s/O=%s" % (common_name, self.c.status()["id"]), "-CA", pki + "ca.crt",
-                        "-CAkey", pki + "ca.key", "-keyout", path + ".key", "-out", path + ".crt"],
-                       check=True, capture_output=True)
-        client = rpc.Client(self.c.node(1).listen, path + ".crt", path + ".key", timeout=harness.COMMAND_S)
-        self.addCleanup(client.close)
-        return client.call("status")
-
-    def test_it_refuses_a_login_certificate(self):
-        self.assertIsNone(self.status_as("viewer:otto")[0])
-        self.assertRaises(OSError, self.status_as, "login:0123456789abcdef.1")
 
 
 if __name__ == "__main__":

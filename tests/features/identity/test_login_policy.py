@@ -5,8 +5,8 @@ import json
 from typing import Any
 
 import authenticator
-import first_release
 import harness
+import previous_release
 import test_active_directory
 import test_two_factor
 import web
@@ -271,33 +271,27 @@ class Failover(Case):
 
 class Upgrade(Case):
     slow = True
-    step_needs = ("release-5ffec67",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.cluster = first_release.Cluster(2, "old-policy", first_release.LEVEL_21)
+        cls.cluster = previous_release.Cluster(2, "old-policy")
 
     def upgrade(self, i: int) -> None:
         self.c.kill_node(i)
-        first_release.install(self.c.node(i), harness.BUILD)
+        previous_release.install(self.c.node(i), harness.BUILD)
         harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
         self.c.start(i)
 
-    def test_the_rules_wait_for_all_nodes_and_then_cover_earlier_users(self) -> None:
+    def test_the_rules_cover_users_of_the_previous_release(self) -> None:
         c = self.c
-        c.wait_for(lambda: c.status(1)["level"] == 21, DEADLINE, "it has its level")
         self.add_user("idle")
         self.upgrade(1)
         c.wait_for(lambda: self.set_password("anna", PASSWORD).returncode == 0, DEADLINE, "a password can be set")
         c.command(1, "login-policy", "create", "default", "idle-timeout=1h")
         self.log_in("anna").ok("GET", "/v1/session")
-        for line in ("login-policy set default lockout-attempts=3", "login-policy set default password-length=12",
-                     "user unlock anna", "directory-user create S-1-5-21-1-2-3-1104"):
-            done = c.command(1, *line.split(), check=False)
-            self.assertNotEqual(done.returncode, 0, line)
-            self.assertRegex(done.stderr, "level 22|unknown", line)
         self.upgrade(2)
-        c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level has risen")
+        c.wait_for(lambda: c.status(1)["level"] == previous_release.current_level(), DEADLINE, "the level has risen")
         c.command(1, "login-policy", "set", "default", "change-first-password=true")
         self.wait_status("idle", "state", "must-change")
         c.command(1, "login-policy", "set", "default", "inactivity-limit=1s")

@@ -10,10 +10,10 @@ import sys
 import time
 import unittest
 
-import first_release
 import harness
 import monitoring
 import observer
+import previous_release
 import processes
 import stand_in
 import stand_ins
@@ -575,11 +575,11 @@ class Responses(Case):
 
 class Upgrade(Case):
     slow = True
-    step_needs = ("release-" + first_release.LEVEL_19[:7],)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, cls.__name__, first_release.LEVEL_19)
+        cls.cluster = previous_release.Cluster(3, cls.__name__)
 
     def downtime(self):
         return self.kedge("usage")["total"]["downtime_sec"]
@@ -595,23 +595,21 @@ class Upgrade(Case):
         self.until(lambda: c.runs_on("till"), "it runs again")
         past = self.downtime()
         for node in c.nodes:
-            first_release.install(node, harness.BUILD)
+            previous_release.install(node, harness.BUILD)
             harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "1s")
             c.signal(node.number, "kedged", signal.SIGTERM)
             node.kedged.wait()
             self.power_on(node.number)
             if node.number == 1:
-                self.assertIn("once the upgrade is complete", c.command(1, "incidents", "--stale", check=False).stderr)
                 self.until(lambda: self.downtime() >= past, "the figures stay during the upgrade")
-        self.until(lambda: self.month("till"), "the records begin")
-        self.assertEqual(self.records("till"), [])
-        self.assertGreaterEqual(self.downtime(), past)
-        past = self.downtime() - self.month("till")["downtime_sec"]
-        self.power_off(3)
-        self.until(lambda: self.month("till")["downtime_sec"] > 15, "the record counts downtime")
-        self.power_on(3)
         self.ended("till", "node-power")
-        self.until(lambda: abs(self.downtime() - past - self.month("till")["downtime_sec"]) < 6, "it is added once")
+        self.assertGreaterEqual(self.downtime(), past)
+        recorded = self.month("till")["downtime_sec"]
+        self.power_off(3)
+        self.until(lambda: self.month("till")["downtime_sec"] > recorded + 15, "the record counts downtime")
+        self.power_on(3)
+        self.ended("till", "node-power", count=2)
+        self.until(lambda: abs(self.downtime() - self.month("till")["downtime_sec"]) < 6, "it is added once")
 
 
 class Controls(unittest.TestCase):

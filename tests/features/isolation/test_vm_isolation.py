@@ -110,7 +110,6 @@ class State(Sets):
 
     def setUp(self):
         harness.ClusterCase.setUp(self)
-        self.until(lambda: self.kedge("status")["level"] >= 13, "the feature level rises")
 
     @staticmethod
     def stopped(name, **fields):

@@ -24,10 +24,6 @@ class Rules(harness.ClusterCase):
                            "firewall": rules})
         return self.c.command(1, "apply", "-f", "-", *options, text=text, check=check)
 
-    def setUp(self):
-        super().setUp()
-        self.until(lambda: self.c.status()["level"] >= 22, "the level has deny rules")
-
     def firewall(self, *words):
         return self.c.command(1, "vm", "firewall", *words, check=False)
 

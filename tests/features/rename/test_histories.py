@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Renaming together with repeated requests, upgrades, and changes of names and targets. No guest runs."""
+"""Renaming together with repeated requests, failovers, and changes of names and targets. No guest runs."""
 import io
 import os
 import tarfile
 import unittest
 from typing import Any
 
-import first_release
 import harness
 import stand_ins
 import test_backups
@@ -102,33 +101,16 @@ class Histories(test_backups.StoppedVms):
         self.assertEqual([name for name, data in files.items() if b"confidential" in data or "/nodes/" in name], [])
 
 
-class Upgrade(unittest.TestCase):
+class Failover(unittest.TestCase):
     slow = True
-    step_needs = ("release-a2d25d4",)
 
-    def test_it_waits_for_all_nodes_and_outlasts_the_leader(self) -> None:
-        def upgrade(i: int) -> None:
-            c.kill_node(i)
-            first_release.install(c.node(i), harness.BUILD)
-            harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-            c.start(i)
-
-        def refusal(line: str) -> str:
-            return str(c.command(1, *line.split(), check=False).stderr)
-
-        c = self.enterContext(first_release.Cluster(3, "old", first_release.LEVEL_17))
-        c.wait_for(lambda: c.status(1)["level"] == 17, DEADLINE, "it has its level")
+    def test_the_history_outlasts_the_leader(self) -> None:
+        c = self.enterContext(harness.NoGuests(3, name="rename-failover"))
         os.mkdir(c.root + "/nas")
         c.wait_for(lambda: c.apply(1, test_backups.target_yaml("nas", c.root + "/nas") + "\n---\n" + stopped("old")),
                    DEADLINE, "the VM is defined")
         c.wait_for(lambda: c.command(1, "backup", "run", "old"), DEADLINE, "it is backed up")
         before = c.kedge(1, "backup", "ls", "old")["points"][0]
-        upgrade(1)
-        for line in ("vm rename old new", "vm rename old new --dry-run", "image capture base --vm old"):
-            c.wait_for(lambda line=line: "level 18" in refusal(line), DEADLINE, line + " is refused")
-        upgrade(2)
-        upgrade(3)
-        c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level has risen")
         leader = c.leader()
         c.command(leader, "vm", "rename", "old", "new")
         c.kill_node(leader)

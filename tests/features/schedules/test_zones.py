@@ -30,7 +30,6 @@ class Zones(harness.ClusterCase):
 
         c, zones = self.c, ("/usr/share/zoneinfo/Asia", self.c.root + "/zones/Asia")
         shutil.copytree(*zones)
-        c.wait_for(lambda: c.status()["level"] >= 15, 60, "the cluster is ready")
         c.apply(1, document("patch-plan", "weekly", vms=["a"], schedule="Sun 03:00 Asia/Tokyo",
                             window="Sun Asia/Tokyo"))
         c.wait_for(lambda: "T18:00" in next_run(), 60, "it is scheduled")

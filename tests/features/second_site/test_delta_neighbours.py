@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Deltas beside Object Lock, the ransomware alert, restic, an earlier release, a full disk and a live migration."""
+"""Deltas beside Object Lock, the ransomware alert, restic, a full disk and a live migration."""
 import contextlib
 import os
 import pathlib
@@ -13,7 +13,6 @@ from typing import Any
 from unittest import mock
 
 import disks
-import first_release
 import harness
 import replicated
 import stand_ins
@@ -184,39 +183,6 @@ class LongestNames(Sites):
                          vm + r".*at most the last \d+\.\d s of writes")
         run(a, "site", "handover", plan, "--yes")
         run(b, "site", "failover", plan, "--no-start")
-        self.assertEqual(writer.instant_at(b), len(writer.acknowledged))
-
-
-class Previous(first_release.Cluster, harness.NoGuests):
-    pass
-
-
-class OlderStandby(Sites):
-    slow = True
-    step_needs = ("release-3e8c35c",)
-
-    def second_site(self, name: str) -> Any:
-        return Previous(1, name, first_release.LEVEL_18)
-
-    def test_it_follows_the_points(self) -> None:
-        a, b, writer = self.a, self.b, self.write_to("old")
-        self.pair.plan(a, "old", rpo="3s", interval="1h")
-        self.pair.plan(b, "old", interval="1s")
-        bucket = pathlib.Path(self.store.root)
-        for _ in range(2):
-            known = set(bucket.glob("*/*/deltas/*"))
-            a.wait_for(lambda k=known: len(set(bucket.glob("*/*/deltas/*")) - k) > 3, 30, "deltas are sent")
-            writer.stop()
-            run(a, "backup", "run", "old")
-            written, newest = len(writer.acknowledged), self.points("old")[-1]["time"]
-            writer.start()
-            b.wait_for(lambda t=newest: [state(b, "old")[key] for key in ("state", "point_time")] == ["ready", t], 60,
-                       "the standby has the newest point")
-            self.assertEqual(writer.instant_at(b), written)
-        self.assertIsNone(state(a, "old")["lag_ms"])
-        writer.stop()
-        run(a, "site", "handover", "old", "--yes")
-        run(b, "site", "failover", "old", "--no-start")
         self.assertEqual(writer.instant_at(b), len(writer.acknowledged))
 
 

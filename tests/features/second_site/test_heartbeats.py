@@ -11,13 +11,13 @@ from typing import Any
 from unittest import mock
 
 import disks
-import first_release
 import harness
+import previous_release
 import stand_ins
 import test_clock
 import test_delta_neighbours
 from replicated import SECTOR, content, engines, run, state
-from test_delta_faults import is_delta, refuse
+from test_delta_faults import refuse
 from test_deltas import SIZE, Case, alerts, hang_up
 
 
@@ -168,13 +168,17 @@ class Clocks(test_delta_neighbours.Sites):
                     standby.wait_for(lambda c=standby, v=vm: "no new point" in alert(c, v), 30, "the point is old")
 
 
+class Previous(previous_release.Cluster, harness.NoGuests):
+    pass
+
+
 class PreviousRelease(test_delta_neighbours.Sites):
     """A volume goes to a site of the previous release and back, with a VM."""
     slow = True
-    step_needs = ("release-0dab8e4",)
+    step_needs = (previous_release.STEP,)
 
     def second_site(self, name: str) -> Any:
-        return test_delta_neighbours.Previous(1, name, first_release.LEVEL_19)
+        return Previous(1, name)
 
     @staticmethod
     def write(cluster: Any) -> bytes:
@@ -201,8 +205,6 @@ class PreviousRelease(test_delta_neighbours.Sites):
                 standby.wait_for(lambda c=standby, data=expected: self.holds(c, data), 90, "the write arrives")
             for cluster in (standby, home) if fields else ():
                 self.pair.await_current("db", cluster)
-            if fields and standby is self.a:
-                self.refuse_receipts()
             standby.wait_for(lambda c=standby: state(c, "db")["state"] == "ready", 60, "the VM has a standby")
             self.a.wait_for(lambda: not state(self.a, "db")["problem"], 60, "there is no problem")
             expected = self.write(home)
@@ -214,11 +216,6 @@ class PreviousRelease(test_delta_neighbours.Sites):
     def holds(cluster: Any, data: bytes) -> bool:
         (row,) = cluster.kedge(None, "site", "vms")["volumes"]
         return bool(row["state"] == "ready" and content(cluster, "books") == data)
-
-    def refuse_receipts(self) -> None:
-        self.store.hook = refuse("PUT", lambda name: "/deltas/" in name and not is_delta(name), 400, "MaxVersions")
-        self.a.wait_for(lambda: "MaxVersions" in alert(self.a, "db"), 60, "the cause is an alert")
-        self.store.reset()
 
     def test_points(self) -> None:
         self.there_and_back()

@@ -1,23 +1,23 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""VMs keep their virtual hardware through a second site that does not know all of it."""
-import first_release
+"""VMs keep their virtual hardware through a second site on the previous release."""
 import harness
+import previous_release
 import test_hardware
 import test_sites
 
 
-class OlderSecondSite(test_sites.Sites):
+class PreviousRelease(test_sites.Sites):
     slow = True
-    step_needs = ("release-0dab8e4",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def open(cls, n, name):
         if name == "a":
             return super().open(n, name)
-        c = first_release.Cluster(1, "older-hardware", first_release.LEVEL_19)
+        c = previous_release.Cluster(1, "previous-hardware")
         cls.addClassCleanup(c.close)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == 19, 60, "the cluster is ready")
+        c.wait_for(c.has_room, 60, "the cluster is ready")
         return c
 
     def test_a_failback_returns_the_definition(self):
@@ -30,7 +30,7 @@ class OlderSecondSite(test_sites.Sites):
             a.command(1, "backup", "run", vm, "--target", "nas", timeout=120)
             b.command(1, "site", "sync", vm, timeout=120)
             b.command(1, "site", "failover", vm, "--from", a.context, "--no-start", "--yes", timeout=120)
-            self.assertIn("hardware: 3", b.kedge(1, "get", "vm", vm, json=False))
+            self.assertIn("hardware: %d" % fields.get("hardware", 5), b.kedge(1, "get", "vm", vm, json=False))
             a.command(1, "site", "failback", vm, "--from", b.context, "--no-start", "--yes", timeout=120)
             self.assertEqual(a.kedge(1, "get", "vm", vm, json=False), before)
 

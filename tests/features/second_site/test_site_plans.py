@@ -11,8 +11,8 @@ from typing import Any
 
 import disks
 import encrypted
-import first_release
 import harness
+import previous_release
 import test_sites
 from test_sites import MIB, alerts, content
 
@@ -357,24 +357,24 @@ class EncryptedVolumes(Plans):
         self.assertTrue(disks.volume(b, 1, "late.root")["encrypted"], "the standby of a VM that became encrypted")
 
 
-class Previous(first_release.Cluster, harness.NoGuests):
+class Previous(previous_release.Cluster, harness.NoGuests):
     pass
 
 
-class OlderSite(Plans):
+class PreviousRelease(Plans):
     slow = True
-    step_needs = ("release-3e8c35c",)
+    step_needs = (previous_release.STEP,)
 
     @classmethod
     def open(cls, nodes: int, name: str) -> Any:
         if name == "b":
             return super().open(nodes, name)
-        c = Previous(nodes, "older-site", first_release.LEVEL_18)
+        c = Previous(nodes, "previous-site")
         cls.addClassCleanup(c.close)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == 18, 30, "the cluster has its disks and its level")
+        c.wait_for(c.has_room, 30, "the cluster has its disks")
         return c
 
-    def test_its_volumes_have_standbys_but_no_handover(self) -> None:
+    def test_its_volumes_fail_over_to_an_earlier_point(self) -> None:
         a, b = self.a, self.b
         a.apply(1, VOLUME % ("old", 4) + "---\n" + VM % ("web", ""), True, "--wait")
         clean = write(a, "old")
@@ -384,8 +384,6 @@ class OlderSite(Plans):
         first = self.point(a, "volume:old")
         write(a, "old")
         self.point(a, "volume:old")
-        self.assertIn("upgrade that site", self.refused(b, "site", "failover", "shop", "--from", a.context, "--yes"))
-        self.assertEqual(members(a)["web"]["state"], "active")
         site(b, "failover", "shop", *TAKE_OVER, "--at", first["time"])
         self.assertEqual(content(b, "old"), clean)
         self.point(b, "web")

@@ -66,7 +66,7 @@ class Sites(unittest.TestCase):
     def open(cls, nodes, name):
         c = cls.make(nodes, name=cls.__name__ + "-" + name)
         cls.addClassCleanup(c.close)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, 30, "the cluster has its disks and its level")
+        c.wait_for(c.has_room, 30, "the cluster has its disks")
         return c
 
     def plan(self, c, name, vms, extra="interval: 1h\n"):

@@ -6,8 +6,8 @@ import sqlite3
 import unittest
 from typing import Any
 
-import first_release
 import harness
+import previous_release
 import stand_ins
 from replicated import engines, run
 from stand_ins import text_of
@@ -104,7 +104,7 @@ class TwoSites(unittest.TestCase):
 
     def open(self, name: str) -> Any:
         c = self.enterContext(self.make(1, namespaces=True, name=f"{type(self).__name__}-{name}"))
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == first_release.current_level(), 60, "it is ready")
+        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == previous_release.current_level(), 60, "it is ready")
         if not self.target:
             os.mkdir(c.root + "/nas")
             self.target = {"kind": "backup-target", "name": "nas", "type": "directory", "path": c.root + "/nas",

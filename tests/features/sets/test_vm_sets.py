@@ -5,13 +5,11 @@ import json
 import pathlib
 import time
 
-import first_release
 import harness
 import history_files
 import registry
 import test_containers
 import test_networks
-import test_previous_release
 from vm_sets import Sets, template, vm_set
 
 DISKS = [{"name": "root", "size": "4MiB"}]
@@ -166,6 +164,7 @@ class Scaling(Sets):
         for fields in ({"count": 0}, {"scale": {"min": 0, "max": 1, "schedule": [later]}}, {}):
             self.apply(vm_set("idle", template(), **fields))
             self.reach("idle", desired=0)
+        self.kedge("vm-set", "wait", "idle")
 
     def test_invalid_sets_are_refused(self):
         for fields, member, error in (
@@ -199,33 +198,6 @@ class Containers(Sets, test_containers.Containers):
         self.assertIn("unchanged", self.run_kedge("vm-set", "scale", "app", "1"))
         image = self.kedge("vm-set", "show", "app")["spec"]["template"]["disks"][0]["image"]
         self.assertIn("in use by vm-set", self.refused("image", "rm", image))
-
-
-class Upgrade(test_previous_release.Upgrade):
-    slow = True
-    step_needs = ("release-80d4067",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "sets-upgrade", first_release.LEVEL_8)
-
-    def test_the_new_kinds_wait_for_the_feature_level(self):
-        c = self.c
-        documents = (json.dumps(vm_set("web", template(), count=0)),
-                     "{kind: load-balancer, name: web, address: 198.18.0.1, ports: [80], match-labels: {a: b}}")
-        self.install(1, harness.BUILD)
-        for document in (*documents, "{kind: vpn, name: a, network: b, secret: c}"):
-            self.assertIn("feature level 9", c.apply(1, document, check=False).stderr)
-        management = "{kind: management-address, name: default, address: 198.18.0.2}"
-        self.assertIn("feature level 12", c.apply(1, management, check=False).stderr)
-        for node in c.nodes:
-            harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "1s")
-            self.install(node.number, harness.BUILD)
-        c.wait_for(lambda: c.status()["level"] >= 9, 60, "the feature level rises")
-        for document in documents:
-            c.apply(1, document)  # no node can hold an address on loopback, so --wait would fail
-        c.command(1, "vm-set", "wait", "web")
-        c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
 if __name__ == "__main__":

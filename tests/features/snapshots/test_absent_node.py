@@ -13,8 +13,7 @@ from test_snapshots import MIB, Snapshots, noise
 class Pair(Snapshots):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = c = witnessed.Witnessed(cls.__name__)
-        c.wait_for(lambda: c.status(1)["level"] >= 21, 60, "the cluster has its level")
+        cls.cluster = witnessed.Witnessed(cls.__name__)
 
     def stop(self, i):
         self.c.kill_node(i)

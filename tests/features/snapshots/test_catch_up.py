@@ -11,8 +11,8 @@ from unittest import mock
 
 import disks
 import encrypted
-import first_release
 import harness
+import previous_release
 import reflinks
 import test_previous_release
 import test_reflinks
@@ -43,7 +43,7 @@ class Site(test_reflinks.Reflinks):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = Pair(cls.__name__, cls.kind)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == first_release.current_level(), 60, "the level")
+        c.wait_for(lambda: c.has_room() and c.status(1)["level"] == previous_release.current_level(), 60, "the level")
 
     def take(self, vm, name):
         self.run_kedge("snapshot", "create", vm, name)
@@ -246,7 +246,7 @@ class Bases(Site):
 class PreviousRelease(Site):
     slow = True
     kind = "xfs"
-    step_needs = ("release-" + first_release.PREVIOUS[:7],)
+    step_needs = (previous_release.STEP,)
     install = test_previous_release.Upgrade.install
 
     @classmethod
@@ -256,13 +256,13 @@ class PreviousRelease(Site):
                 for node in self.nodes:
                     node.bin = "%s/bin-%s" % (self.root, node.name)
                     os.mkdir(node.bin)
-                    first_release.install(node, programs)
+                    previous_release.install(node, programs)
                 with mock.patch.object(harness, "BUILD", programs):
                     super().form()
 
-        programs = first_release.folder(first_release.PREVIOUS)
+        programs = previous_release.folder()
         cls.cluster = c = Old(cls.__name__, cls.kind)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 21, 60, "the level")
+        c.wait_for(c.has_room, 60, "the cluster is ready")
 
     def test_a_node_returns_before_and_after_its_upgrade(self):
         size = 16 * MIB
@@ -277,7 +277,7 @@ class PreviousRelease(Site):
         self.stop_n2()
         self.write("till", content, {0: noise(2, MIB)})
         self.take("till", "fourth")
-        first_release.install(self.c.node(2), harness.BUILD)
+        previous_release.install(self.c.node(2), harness.BUILD)
         self.assertLess(self.heal("till"), 2 * 1.2 * MIB + CHATTER)
         self.assert_equal_copies("till")
 

@@ -11,9 +11,9 @@ from typing import Any
 
 import disks
 import encrypted
-import first_release
 import harness
 import membership
+import previous_release
 import reflinks
 import test_previous_release
 import test_snapshots
@@ -452,38 +452,34 @@ class MovingReplica(Reflinks):
         c.holds_for(lambda: "disk-errors" not in str(c.status(1)["alerts"]), 6, "no disk is blamed")
 
 
-class FromLevel9(Reflinks):
+class PreviousRelease(Reflinks):
     slow = True
-    step_needs = ("release-c24a275",)
+    step_needs = (previous_release.STEP,)
     install = test_previous_release.Upgrade.install
 
     @classmethod
     def setUpClass(cls) -> None:
-        class OnBtrfs(first_release.Cluster):
+        class OnBtrfs(previous_release.Cluster):
             def form(self) -> None:
                 self.own_disk(1, "1G", "btrfs")
                 super().form()
 
-        cls.cluster = OnBtrfs(1, cls.__name__, first_release.LEVEL_9)
+        cls.cluster = OnBtrfs(1, cls.__name__)
 
-    def test_old_snapshots_open_and_reflinks_wait_for_the_level(self) -> None:
+    def test_each_release_opens_the_snapshots_of_the_other(self) -> None:
         c = self.c
-        self.until(lambda: c.has_room() and c.status(1)["level"] == 9, "the cluster has its level")
+        self.until(c.has_room, "the cluster is ready")
         first = self.create("web", "n1")
         self.run_kedge("snapshot", "create", "web", "old")
         self.install(1, harness.BUILD)
         second = self.write("web", first, {0: noise(3)})
-        self.snapshot("web", "window", is_reflink=False)
-        self.assertEqual(glob.glob(c.node(1).dir + "/volumes/snapshots/*/shadows"), [])
-        self.assertIn("rollback window",
-                      c.apply(1, "kind: backup-policy\nname: p\ntarget: builtin\n", check=False).stderr)
-        self.install(1, first_release.folder(first_release.LEVEL_9))
+        self.snapshot("web", "window")
+        self.install(1, previous_release.folder())
         self.assertTrue(self.exported("web@window") == second)
 
         harness.set_option(c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
         self.install(1, harness.BUILD)
-        self.until(lambda: c.status(1)["level"] == first_release.current_level(), "the level rises")
-        self.until(lambda: glob.glob(c.node(1).dir + "/volumes/*/sums"), "the replica has checksums")
+        self.until(lambda: c.status(1)["level"] == previous_release.current_level(), "the level rises")
         self.snapshot("web", "new")
         for name, content in (("old", first), ("new", second)):
             self.run_kedge("snapshot", "rollback", "web", name)

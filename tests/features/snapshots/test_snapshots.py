@@ -32,7 +32,7 @@ class Snapshots(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = membership.Cluster(cls.nodes, name=cls.__name__, own_disks=cls.own_disks)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, DEADLINE, "the cluster has its level")
+        c.wait_for(c.has_room, DEADLINE, "the cluster is ready")
 
     def run_kedge(self, *args):
         return self.c.command(None, *args, timeout=300).stdout
@@ -496,7 +496,7 @@ class RunningGuest(Snapshots):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.Cluster(3, name=cls.__name__)
-        c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, DEADLINE, "the cluster has its level")
+        c.wait_for(c.has_room, DEADLINE, "the cluster is ready")
 
     def test_after_a_move_to_a_node_without_a_copy(self):
         c = self.c

@@ -14,8 +14,8 @@ import sys
 import unittest
 
 import encoders
-import first_release
 import harness
+import previous_release
 import results_site
 import stand_ins
 import web
@@ -211,14 +211,13 @@ class PreviousRelease(unittest.TestCase):
     """During an upgrade or through a hub, its results reach clients of this document."""
 
     slow = True
-    step_needs = ("release-" + first_release.PREVIOUS[:7],)
+    step_needs = (previous_release.STEP,)
 
     def test_its_responses_are_described(self):
         document = load_document()
-        with first_release.Cluster(2, "previous", first_release.PREVIOUS) as c:
+        with previous_release.Cluster(2, "previous") as c:
             c.wait_ready()
             admin = web.client(c)
-            self.assertNotIn("VmStatus", admin.ok("GET", "/v1/openapi.json")["components"]["schemas"])
             responses = results_site.populate(c, admin)
             responses += read_all(document, admin, results_site.names(admin))
         assert_none(response_contradictions(document, responses))

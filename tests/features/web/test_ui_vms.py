@@ -13,7 +13,7 @@ import harness
 import appliances
 import browser
 import disks
-import first_release
+import previous_release
 import qemu_hosts
 import test_ui
 import web
@@ -28,7 +28,7 @@ class Site(harness.NoGuests):
         node.bin = self.root + "/bin"
         os.chmod(self.root, 0o711)
         os.mkdir(node.bin)
-        first_release.install(node, harness.BUILD)
+        previous_release.install(node, harness.BUILD)
         for name in {"kedge-convert", "kedge-web"} - set(os.listdir(node.bin)):
             shutil.copy2(os.path.join(harness.BUILD, name), node.bin)
         shutil.copytree(harness.BUILD + "/ui", node.bin + "/ui", dirs_exist_ok=True)
@@ -46,7 +46,6 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
     def setUpClass(cls):
         super().setUpClass()
         c = cls.cluster
-        c.wait_for(lambda: c.status()["level"] >= 18, 30, "the cluster has its level")
         cls.api = web.client(c)
         os.mkdir(c.root + "/nas")
         c.apply(1, json.dumps({"kind": "backup-target", "name": "nas", "type": "directory", "path": c.root + "/nas"}))
