@@ -115,11 +115,6 @@ int calendar_parse_window(const char *text, struct calendar *ret, struct err *e)
 				       "22:00-06:00 Europe/Berlin'");
 }
 
-bool calendar_window_needs_feature(const char *text)
-{
-	return text[0] && (strlen(text) != strlen("22:00-06:00") || text[2] != ':' || strstr(text, "24:"));
-}
-
 /* Days count from 1 January 1970, a Thursday, in local time. */
 static int64_t day_of(const struct calendar *c, usec_t wall)
 {

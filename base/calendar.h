@@ -35,9 +35,6 @@ int calendar_parse_window(const char *text, struct calendar *ret, struct err *e)
 /* The days of "mon", "Monday" or "Fri-Mon"; 0 if @word is invalid. */
 unsigned calendar_parse_days(const char *word);
 
-/* Whether a valid window requires FEATURE_CALENDAR: all do but "" and "HH:MM-HH:MM" without 24:00. */
-bool calendar_window_needs_feature(const char *text);
-
 /* The first run or opening after @wall, and the last one at or before it (0 if there was none). */
 usec_t calendar_next(const struct calendar *c, usec_t wall);
 usec_t calendar_previous(const struct calendar *c, usec_t wall);

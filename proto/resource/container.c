@@ -8,14 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define DIGEST_DIGITS  64
-#define COMMAND_MAX_14 16
-#define SECRETS_MAX_17 16
-#define SECRETS_MAX_20 48
-#define RUNTIME        .level = FEATURE_STACK_RUNTIME
-#define AT_START       .counts = COUNTS_NEXT_START
-#define LIFE           .level = FEATURE_CONTAINER_LIFE
-#define PERIOD         .max = 86400 * USEC_PER_SEC, AT_START
+#define DIGEST_DIGITS 64
+#define AT_START      .counts = COUNTS_NEXT_START
+#define PERIOD        .max = 86400 * USEC_PER_SEC, AT_START
 
 #define S struct container_word
 static const struct field argument_fields[] = {
@@ -118,23 +113,6 @@ static const struct kind probe_kind = {"check", "a health check", "a check that 
 				       FIELDS(probe_fields)};
 #undef S
 
-static bool clears_entrypoint(const struct vm_container *c)
-{
-	return !c->entrypoint[0] && c->n_command > 0 && kind_said(&container_kind, c, "entrypoint");
-}
-
-static bool is_one_line(const char *text)
-{
-	return !strpbrk(text, "\t\n") && !text_mistake(text);
-}
-
-static bool are_lines(const struct container_word *words, size_t n)
-{
-	while (n > 0 && words[n - 1].text[0] && is_one_line(words[n - 1].text))
-		n--;
-	return n == 0;
-}
-
 static bool has_files(const struct vm_container *c)
 {
 	for (size_t i = 0; i < c->n_secrets; i++)
@@ -159,47 +137,19 @@ static bool needs_life_init(const struct vm_spec *vm)
 	       p->start_interval || p->retries;
 }
 
-uint32_t container_init_level(const struct vm_spec *vm)
+enum container_init_level container_init_level(const struct vm_spec *vm)
 {
 	if (container_needs_runtime(&vm->container))
-		return FEATURE_STACK_RUNTIME;
-	if (vm->container.n_files || vm->container.volume_size)
-		return FEATURE_CONTAINER_DISKS;
-	return needs_life_init(vm) ? FEATURE_CONTAINER_LIFE : has_files(&vm->container) ? FEATURE_STACKS : 0;
+		return CONTAINER_INIT_RUNTIME;
+	if (vm->container.n_files || vm->container.volume_size || needs_life_init(vm))
+		return CONTAINER_INIT_DISKS_AND_CHECKS;
+	return has_files(&vm->container) ? CONTAINER_INIT_SECRET_FILES : CONTAINER_INIT_BASIC;
 }
 
 void container_forget_source(struct container_file *file)
 {
 	memset(file->source, 0, sizeof file->source);
 	file->said &= ~(1ULL << (kind_field(&file_kind, "source") - file_fields));
-}
-
-/* Earlier releases would run the container with other values. */
-static uint32_t level_of(const void *spec, const char **ret_field)
-{
-	const struct vm_container *c = spec;
-
-	if (c->n_secrets > SECRETS_MAX_20) {
-		*ret_field = "over 48 entries in container.secrets";
-		return FEATURE_STACK_RUNTIME;
-	}
-	for (size_t i = 0; i < c->n_secrets; i++)
-		if (container_is_placeholder(&c->secrets[i])) {
-			*ret_field = "$(NAME) in container.secrets";
-			return FEATURE_CONTAINER_LIFE;
-		}
-	if (has_files(c) || c->n_secrets > SECRETS_MAX_17) {
-		*ret_field = "a path or over 16 entries in container.secrets";
-		return FEATURE_STACKS;
-	}
-	if (c->n_command > COMMAND_MAX_14)
-		*ret_field = "a command of over 16 arguments";
-	else if (clears_entrypoint(c) || !is_one_line(c->entrypoint) || !are_lines(c->command, c->n_command) ||
-		 !are_lines(c->env, c->n_env))
-		*ret_field = "an empty argument, a tab or a line break in container";
-	else
-		return 0;
-	return FEATURE_DOCKER_RULES;
 }
 
 #define S struct vm_container
@@ -219,59 +169,56 @@ static const struct field fields[] = {
 	 .by_name = true, AT_START, .example = "[PASSWORD=db-password]"},
 	{"mounts", "where the VM's disks are mounted; they outlive an image update", LIST(mounts, mount_kind),
 	 .by_name = true, AT_START, .example = "[data:/var/lib/app]"},
-	{"files", "files and directories from the machine that runs kedge apply", LIST(files, file_kind), AT_START,
-	 .level = FEATURE_CONTAINER_DISKS},
+	{"files", "files and directories from the machine that runs kedge apply", LIST(files, file_kind), AT_START},
 	{"volume-size", "keeps the image's volumes that are not in mounts across updates, on a disk of this size",
-	 SIZE(volume_size), .min = 32 << 20, .max = VOLUME_BYTES_MAX, AT_START, .level = FEATURE_CONTAINER_DISKS,
-	 .example = "10GiB"},
+	 SIZE(volume_size), .min = 32 << 20, .max = VOLUME_BYTES_MAX, AT_START, .example = "10GiB"},
 	{"user", "USER or USER:GROUP, by name or number; the image's if omitted", TEXT(user), AT_START,
 	 .example = "1000"},
 	{"workdir", "the working directory; the image's if omitted", TEXT(workdir), AT_START, .example = "/srv"},
 	{"healthcheck", "what a failing check or HEALTHCHECK causes, unless there is an ha.check",
-	 ENUM(healthcheck, "report", "restart", "none"), .preset = "report", AT_START, .level = FEATURE_DOCKER_RULES},
-	{"check", "overrides the image's HEALTHCHECK, field by field", GROUP(check, probe_kind), AT_START, LIFE},
+	 ENUM(healthcheck, "report", "restart", "none"), .preset = "report", AT_START},
+	{"check", "overrides the image's HEALTHCHECK, field by field", GROUP(check, probe_kind), AT_START},
 	{"restart", "on-failure stops the VM once the program exits with the status 0",
-	 ENUM(restart, "always", "on-failure"), .preset = "always", LIFE},
+	 ENUM(restart, "always", "on-failure"), .preset = "always"},
 	{"max-retries",
 	 "on-failure: stop the VM if the program still fails after so many restarts in a row; 0 means no limit",
-	 U32(max_retries), .max = 1000000, .preset = "0", LIFE},
-	{"hosts", "further entries of /etc/hosts", LIST(hosts, host_kind), .by_name = true, AT_START, LIFE,
+	 U32(max_retries), .max = 1000000, .preset = "0"},
+	{"hosts", "further entries of /etc/hosts", LIST(hosts, host_kind), .by_name = true, AT_START,
 	 .example = "[plc=192.168.1.9]"},
 	{"space", "free space in the root file system when an image is installed", SIZE(space), .min = 1 << 20,
 	 .max = 1ULL << 40, .preset = "512MiB", AT_START},
 	{"root", "fresh starts from the image again whenever the program's settings have changed",
-	 ENUM(root, "keep", "fresh"), .preset = "keep", AT_START, RUNTIME},
+	 ENUM(root, "keep", "fresh"), .preset = "keep", AT_START},
 	{"root-version", "another number also gives a fresh root", U32(root_version), .max = UINT32_MAX, .preset = "0",
-	 AT_START, RUNTIME},
+	 AT_START},
 	{"volumes", "named directories on the disk image-data, or on the disk of that name if there is one",
-	 LIST(volumes, volume_use_kind), .by_name = true, AT_START, RUNTIME, .example = "[data:/var/lib/app]"},
+	 LIST(volumes, volume_use_kind), .by_name = true, AT_START, .example = "[data:/var/lib/app]"},
 	{"disk-limit", "each disk grows with its data, up to this size", SIZE(disk_limit), .min = 32 << 20,
-	 .max = VOLUME_BYTES_MAX, RUNTIME, .example = "100GiB"},
-	{"hostname", "the host name; the VM's name if omitted", TEXT(hostname), AT_START, RUNTIME, .example = "rabbit"},
+	 .max = VOLUME_BYTES_MAX, .example = "100GiB"},
+	{"hostname", "the host name; the VM's name if omitted", TEXT(hostname), AT_START, .example = "rabbit"},
 	{"init", "run the program below a process that forwards signals and reaps orphans", BOOL(init),
-	 .preset = "false", AT_START, RUNTIME},
-	{"stop-signal", "asks the program to exit; the image's if omitted", TEXT(stop_signal), AT_START, RUNTIME,
+	 .preset = "false", AT_START},
+	{"stop-signal", "asks the program to exit; the image's if omitted", TEXT(stop_signal), AT_START,
 	 .example = "SIGQUIT"},
 	{"shm-size", "the size of /dev/shm; half of the memory if omitted", SIZE(shm_size), .min = 4096,
-	 .max = 1ULL << 40, AT_START, RUNTIME, .example = "256MiB"},
-	{"tmpfs", "directories in memory", LIST(tmpfs, tmpfs_kind), .by_name = true, AT_START, RUNTIME,
-	 .example = "[/run]"},
-	{"sysctls", "settings of the VM's kernel", LIST(sysctls, sysctl_kind), .by_name = true, AT_START, RUNTIME,
+	 .max = 1ULL << 40, AT_START, .example = "256MiB"},
+	{"tmpfs", "directories in memory", LIST(tmpfs, tmpfs_kind), .by_name = true, AT_START, .example = "[/run]"},
+	{"sysctls", "settings of the VM's kernel", LIST(sysctls, sysctl_kind), .by_name = true, AT_START,
 	 .example = "[net.ipv4.ip_forward=1]"},
 	{"dns", "servers for the names outside its managed networks", LIST(dns, server_kind), .by_name = true, AT_START,
-	 RUNTIME, .example = "[192.168.1.1]"},
-	{"groups", "further groups of the program", LIST(groups, user_group_kind), .by_name = true, AT_START, RUNTIME,
+	 .example = "[192.168.1.1]"},
+	{"groups", "further groups of the program", LIST(groups, user_group_kind), .by_name = true, AT_START,
 	 .example = "[dialout]"},
 	{"entrypoint-words",
 	 "how many of the first words of command belong to the entry point, which kedge stack run keeps",
-	 U32(entrypoint_words), .max = 1000, .preset = "0", AT_START, RUNTIME},
+	 U32(entrypoint_words), .max = 1000, .preset = "0", AT_START},
 	{"services", "programs that share the VM, its addresses and its volumes; they need root: fresh",
-	 LIST(services, service_kind), AT_START, RUNTIME},
+	 LIST(services, service_kind), AT_START},
 	{"repair", "set while kedge vm exec has booted it without its program: the state to which it returns",
-	 ENUM(repair, "no", "stopped", "running"), .preset = "no", RUNTIME},
+	 ENUM(repair, "no", "stopped", "running"), .preset = "no"},
 };
-const struct kind container_kind = {"container", "a container", "a container image that runs as the VM", FIELDS(fields),
-				    .level = level_of};
+const struct kind container_kind = {"container", "a container", "a container image that runs as the VM",
+				    FIELDS(fields)};
 
 bool container_digest_is_valid(const char *digest)
 {

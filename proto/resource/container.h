@@ -99,7 +99,7 @@ bool container_is_in_repair(const struct vm_container *c);
 void container_reuse_digests(struct vm_container *c, const struct vm_container *old);
 /* False: @use was the last one. */
 bool container_next_use(const struct vm_container *c, struct container_use *use);
-/* The rules for the fields of FEATURE_STACK_RUNTIME. 0 or mistake_set(). */
+/* The rules for the fields from `root` to `repair`. 0 or mistake_set(). */
 int container_check_runtime(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m);
 /* Whether it uses one of those fields that an earlier kedge-init would ignore. */
 bool container_needs_runtime(const struct vm_container *c);
@@ -108,8 +108,18 @@ bool container_is_reference(const char *image);
 const char *container_secret_of(const struct container_pair *entry);
 /* Whether an entry of `secrets` is $(NAME)=SECRET. */
 bool container_is_placeholder(const struct container_pair *entry);
-/* The feature level whose kedge-init is the first that does not ignore any of the settings of @vm, or 0. */
-uint32_t container_init_level(const struct vm_spec *vm);
+
+/* The generations of kedge-init, oldest first. A VM keeps the one in its stored boot files until they are replaced. */
+enum container_init_level {
+	CONTAINER_INIT_BASIC,
+	CONTAINER_INIT_SECRET_FILES,
+	CONTAINER_INIT_DISKS_AND_CHECKS,
+	CONTAINER_INIT_RUNTIME,
+};
+
+/* The first generation that ignores none of the settings of @vm. */
+enum container_init_level container_init_level(const struct vm_spec *vm);
+
 void container_forget_source(struct container_file *file);
 /* The disk that an entry of `mounts` names. Returns its path. */
 const char *container_mount_of(const struct container_pair *entry, char ret_disk[NAME_BYTES_MAX]);

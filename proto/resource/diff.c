@@ -100,7 +100,7 @@ static void add_item(const struct kind *k, const void *spec, struct buf *ret)
 	size_t begin = ret->len;
 
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
-		bool hides_default = f->type == FIELD_BOOL || (f->type == FIELD_NAME && f->level) ||
+		bool hides_default = f->type == FIELD_BOOL || (f->type == FIELD_NAME && !f->shows_default) ||
 				     (f->type == FIELD_SIZE && f->stays);
 		struct buf value = {0};
 

@@ -102,7 +102,7 @@ static const char *when_it_counts(const struct kind *k, const struct field *f)
 
 static void add_default(const struct kind *k, const struct field *f, struct buf *ret)
 {
-	const char *preset = f->stays && f->levels ? "the latest" : f->preset;
+	const char *preset = f->default_help ? f->default_help : f->preset;
 
 	buf_printf(ret, "%s%s", f->required ? "required" : preset ? "default " : "", preset ? preset : "");
 	if (f->instead && kind_field(k, f->instead))

@@ -22,9 +22,8 @@ static const struct field rule_fields[] = {
 	 .example = "[22, 8000-8100, 53/udp]"},
 	{"protocol",
 	 "tcp, udp, icmp, gre, esp, ah, ospf, pim, vrrp, sctp or a number; if omitted, that of the ports, or any",
-	 TEXT(protocol), .level = FEATURE_DENY_RULES, .example = "udp"},
-	{"deny", "block the traffic instead of allowing it", BOOL(deny), .preset = "false",
-	 .level = FEATURE_DENY_RULES},
+	 TEXT(protocol), .example = "udp"},
+	{"deny", "block the traffic instead of allowing it", BOOL(deny), .preset = "false"},
 };
 const struct kind firewall_rule_kind = {"rule", "a rule", "traffic to allow or deny", FIELDS(rule_fields)};
 #undef S

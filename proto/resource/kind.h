@@ -59,14 +59,14 @@ struct field {
 	bool may_be_inline;    /* PATH: the value may be the file's content (proto/resource/inline_text.h) */
 	bool by_name;          /* LIST: an item may be a text alone, which is its first field */
 	bool by_key;           /* LIST: written as a mapping from the first field to the others, as a list too */
+	bool shows_default;    /* BOOL: its default is stored and written too. NAME: a diff of its item shows it. */
 	const char *refers_to; /* NAME, NAMES: the kind of thing that is named, as in `kedge node ls` */
 	const char *builtin;   /* with @refers_to: a name that is valid without such an object */
 	const char *preset;    /* the default, as one would write it */
+	const char *default_help; /* describes the default, if the server does not choose @preset */
 	const char *example;
 	const char *const *choices; /* ENUM, URL: NULL-terminated */
 	uint32_t level;             /* the cluster feature level that a value other than the default requires */
-	const uint32_t *levels;     /* U32, ENUM, optional: instead, the level for each value */
-	uint32_t max_10;            /* U32, LIST, optional: more than this requires FEATURE_AUTOMATION */
 	size_t offset, size;        /* of the member */
 	size_t count;               /* LIST, NAMES, MAP: where it stands how many there are */
 	uint64_t min, max;          /* of a number, or how many a list may have */
@@ -89,8 +89,6 @@ struct kind {
 	int (*check)(const void *spec, const struct msgpack_object *root, struct mistake *m);
 	/* Only for a kind that creates VMs from its field `template`: the spec of such a VM. free() it. */
 	struct vm_spec *(*sample_vm)(const void *spec);
-	/* Optional: the level that the values of @spec require beyond those of the fields, or 0. */
-	uint32_t (*level)(const void *spec, const char **ret_field);
 	bool writes_blocks; /* its multi-line fields are written as YAML block scalars */
 };
 

@@ -16,38 +16,11 @@ bool value_is_used(const struct field *f, const void *spec)
 	return false;
 }
 
-static bool exceeds_level_10(const struct field *f, const void *spec)
-{
-	for (uint32_t i = 0; f->type == FIELD_MAP && i < MEMBER_AT(uint32_t, spec, f->count); i++)
-		if (strchr(ENTRY_NAME(f, spec, i), '/') || strlen(ENTRY_TEXT(f, spec, i)) >= NAME_BYTES_MAX)
-			return true;
-	return f->max_10 && MEMBER_AT(uint32_t, spec, f->count ? f->count : f->offset) > f->max_10;
-}
-
-static uint32_t level_of(const struct field *f, const void *spec)
-{
-	if (exceeds_level_10(f, spec))
-		return FEATURE_AUTOMATION;
-	for (size_t i = 0; f->levels && f->type == FIELD_ENUM && f->choices[i]; i++)
-		if (strcmp(f->choices[i], &MEMBER_AT(char, spec, f->offset)) == 0)
-			return f->levels[i];
-	if (f->levels && f->type == FIELD_U32 && MEMBER_AT(uint32_t, spec, f->offset) <= f->max)
-		return f->levels[MEMBER_AT(uint32_t, spec, f->offset)];
-	return f->level;
-}
-
 static void find_highest(const struct kind *k, const void *spec, uint32_t *level, const char **field)
 {
-	const char *by_value = NULL;
-	uint32_t of_values = k->level ? k->level(spec, &by_value) : 0;
-
-	if (of_values > *level) {
-		*level = of_values;
-		*field = by_value;
-	}
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
-		if (level_of(f, spec) > *level && value_is_used(f, spec)) {
-			*level = level_of(f, spec);
+		if (f->level > *level && value_is_used(f, spec)) {
+			*level = f->level;
 			*field = f->name;
 		}
 		if (f->type == FIELD_GROUP)

@@ -193,16 +193,11 @@ void note_say(const struct kind *k, const void *spec, bool all, struct pack *p)
 
 void note_reset_missing(const struct kind *k, const struct msgpack_object *doc, struct pack *p)
 {
-	note_reset_known(k, doc, UINT32_MAX, p);
-}
-
-void note_reset_known(const struct kind *k, const struct msgpack_object *doc, uint32_t level, struct pack *p)
-{
 	struct flat_kind flat;
 
 	k = kind_flatten(k, &flat);
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
-		if (f->in_specs && f->level <= level && !unpack_key(doc, f->name))
+		if (f->in_specs && !unpack_key(doc, f->name))
 			pack_kv_str(p, f->name, NULL);
 }
 

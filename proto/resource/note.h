@@ -21,8 +21,6 @@ void note_say(const struct kind *k, const void *spec, bool all, struct pack *p);
 
 /* [any] Into a map that has begun, pack nil for each field that @doc lacks, so that no old value stays. */
 void note_reset_missing(const struct kind *k, const struct msgpack_object *doc, struct pack *p);
-/* [any] The same, but only for the fields that a cluster at @level knows. */
-void note_reset_known(const struct kind *k, const struct msgpack_object *doc, uint32_t level, struct pack *p);
 
 /* [any] Into a map that has begun, pack every field that may stand in @note, but for those that are live: nil, or an
  * empty list or map, for what does not. */

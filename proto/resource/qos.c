@@ -24,9 +24,9 @@ static const struct field qos_fields[] = {
 	{"network-bandwidth", "bytes per second for each NIC and direction; 0 is no limit", SIZE(network_bandwidth),
 	 .max = BANDWIDTH_MAX, .preset = "0", .example = "10MiB"},
 	{"free-page-reporting", "return the memory that the guest has freed to the node", BOOL(free_page_reporting),
-	 .level = FEATURE_QOS, .preset = "false", .counts = COUNTS_NEXT_START},
+	 .preset = "false", .counts = COUNTS_NEXT_START},
 	{"parallel-io", "give NICs one queue per vCPU, and disks one I/O thread per four vCPUs", BOOL(parallel_io),
-	 .level = FEATURE_QOS, .preset = "false", .counts = COUNTS_NEXT_START},
+	 .preset = "false", .counts = COUNTS_NEXT_START},
 };
 const struct kind qos_kind = {"qos", "qos", "resource limits and I/O tuning", FIELDS(qos_fields)};
 #undef S
@@ -38,7 +38,7 @@ static const struct field scaling_fields[] = {
 	{"max-memory", "up to this, memory changes while the VM runs, in steps of 128MiB", SIZE(max_memory),
 	 .max = MEMORY_BYTES_MAX, .preset = "0", .counts = COUNTS_NEXT_START, .example = "16GiB"},
 	{"automatic", "resize the VM by its load; vcpus and memory are then only the initial size", BOOL(automatic),
-	 .level = FEATURE_QOS, .preset = "false"},
+	 .preset = "false"},
 	{"min-vcpus", "the lower bound of automatic resizing", U32(min_vcpus), .min = 1, .max = VCPUS_MAX,
 	 .preset = "1"},
 	{"min-memory", "the lower bound of automatic resizing, which requires it with max-memory", SIZE(min_memory),

@@ -172,8 +172,6 @@ struct boot_device {
 #define VM_MACHINE_LEGACY        "pc-i440fx-10.0"
 #define VM_PCI_SLOT_MAX          8191 /* the field of a PCI Express port has 13 bits */
 
-/* [any] The hardware version of a new VM at the cluster feature level @level. */
-uint32_t vm_hardware_latest(uint32_t level);
 /* [any] QEMU's machine type for a VM with this @hardware version and these @devices, whose row has @stored. */
 const char *vm_machine(uint64_t hardware, const char *devices, const char *stored);
 /* [any] The slot of @nic on the only PCI bus of a legacy machine. */

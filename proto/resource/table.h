@@ -37,18 +37,17 @@
 
 /* A cluster-wide role. Further choices may follow those in ROLE_NAMES. */
 #define ROLE_NAMES  "viewer", "auditor", "operator", "admin"
-#define ROLE_LEVELS .levels = ((const uint32_t[5]){[1] = FEATURE_AUDITORS})
-#define ROLE(m)     ENUM(m, ROLE_NAMES), ROLE_LEVELS
+#define ROLE(m)     ENUM(m, ROLE_NAMES)
 
 /* The row of a kind whose objects belong to projects. Its value is not stored in the spec. */
-#define PROJECT_FIELD                                                                                          \
-	{                                                                                                      \
-		"project",                                                                                     \
-			"the owner; if omitted, an existing object keeps its project, and a new one gets the " \
-			"caller's",                                                                            \
-			NAME(project), .refers_to = "project", .is_computed = true, .level = FEATURE_PROJECTS, \
-				       .example = "shop"                                                       \
-	}
+#define PROJECT_FIELD                                                                           \
+	{"project",                                                                             \
+	 "the owner; if omitted, an existing object keeps its project, and a new one gets the " \
+	 "caller's",                                                                            \
+	 NAME(project),                                                                         \
+	 .refers_to = "project",                                                                \
+	 .is_computed = true,                                                                   \
+	 .example = "shop"}
 /* @n; does not compile if it exceeds @max. */
 #define AT_MOST(n, max) sizeof(char[(n) <= (max) ? (int)(n) : -1])
 #define FIELDS(table)   .n = AT_MOST(ARRAY_LEN(table), KIND_FIELDS_MAX), .fields = (table), .size = sizeof(S)

@@ -14,24 +14,23 @@
 	{"nodes", "nodes to pin some or all replicas to; [] means any node", NAMES(nodes), .refers_to = "node", \
 	 .example = "[n1, n2]"}, \
 	{"pool", "the storage pool of every replica; changing it moves the data; if omitted, an existing volume keeps its pool", \
-	 NAME(pool), .preset = POOL_DEFAULT, .is_computed = true, .level = FEATURE_POOLS, .example = "hdd"}, \
+	 NAME(pool), .preset = POOL_DEFAULT, .is_computed = true, .example = "hdd"}, \
 	{"image", "image to initialize the volume from at creation", NAME(image), .refers_to = "image", \
 	 .counts = COUNTS_NEVER, .example = "debian-12"}, \
 	{"encrypted", "encrypt the data (requires an encryption-policy); the default with its new-volumes: encrypted, and for " \
 	 "disks added to an encrypted VM", \
-	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"}, \
+	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .example = "true"}, \
 	{"protect", "refuse to delete the volume; if omitted, an existing volume keeps its setting", BOOL(protect), \
-	 .preset = "false", .in_specs = true, .stays = true, .level = FEATURE_PROTECT}, \
+	 .preset = "false", .in_specs = true, .stays = true}, \
 	{"backup", "include the data in backups; if false, a restore or a standby gets a blank disk; if omitted, an existing " \
-	 "volume keeps its setting", BOOL(backup), .preset = "true", .in_specs = true, .stays = true, \
-	 .level = FEATURE_SKIPPED_DISKS}, \
+	 "volume keeps its setting", BOOL(backup), .preset = "true", .in_specs = true, .stays = true}, \
 	{"active-size", "the most data that takes scattered writes at full speed, and is compared after a crash; 256GiB by " \
 	 "default, or the node's setting for an older volume; if omitted, an existing volume keeps its setting", \
 	 SIZE(active_size), .min = VOLUME_ACTIVE_MIN, .max = VOLUME_ACTIVE_MAX, .step = 16 << 20, .in_specs = true, \
-	 .stays = true, .level = FEATURE_ACTIVE_SIZE, .example = "512GiB"}, \
+	 .stays = true, .example = "512GiB"}, \
 	{"small-sectors", "from hardware version 5: report physical sectors of 512 bytes, as a disk with an image does, " \
 	 "instead of 4 KiB; if omitted, an existing volume keeps its setting", BOOL(small_sectors), .preset = "false", \
-	 .in_specs = true, .stays = true, .counts = COUNTS_NEXT_START, .level = FEATURE_HARDWARE_5}, \
+	 .in_specs = true, .stays = true, .counts = COUNTS_NEXT_START}, \
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"}, \
 	{"labels", "labels for filtering: kedge volume ls --label shop=12", MAP(labels), .in_specs = true, \
 	 .example = "{shop: 12, zone: north}"}

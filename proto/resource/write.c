@@ -134,7 +134,8 @@ bool value_is_set(const struct field *f, const void *spec)
 	case FIELD_MAP:
 		return MEMBER_AT(uint32_t, spec, f->count) > 0;
 	case FIELD_BOOL: /* the default of a later field must not change the stored bytes of older objects */
-		return !f->level || MEMBER_AT(bool, spec, f->offset) != (f->preset && strcmp(f->preset, "true") == 0);
+		return f->shows_default ||
+		       MEMBER_AT(bool, spec, f->offset) != (f->preset && strcmp(f->preset, "true") == 0);
 	case FIELD_DURATION:
 		return MEMBER_AT(usec_t, spec, f->offset) != scalar_default_duration(f);
 	default:

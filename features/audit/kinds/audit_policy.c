@@ -16,7 +16,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 static const struct field fields[] = {
 	{"kind", AUDIT_POLICY_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "always " AUDIT_POLICY_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_AUDITORS, .example = AUDIT_POLICY_NAME},
+	 .example = AUDIT_POLICY_NAME},
 	{"retention", "how long each node must keep its entries; an alert warns before it keeps less",
 	 DURATION(retention), .min = USEC_PER_SEC, .max = USEC_PER_SEC * 86400 * 3650, .preset = "365d",
 	 .in_specs = true, .is_column = true},

@@ -24,7 +24,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 static const struct field fields[] = {
 	{"kind", "audit-target", .type = FIELD_KIND, .required = true},
 	{"name", "unique among the audit targets of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_AUDIT, .example = "head-office"},
+	 .example = "head-office"},
 	{"url", "the syslog server; the default port is 514 for tcp and 6514 for tls", URL(url, "tls", "tcp"),
 	 .required = true, .in_specs = true, .is_column = true, .example = "tls://127.0.0.1:6514"},
 	{"ca", "PEM certificates to trust in addition to the system's", LINES(ca), .in_specs = true,

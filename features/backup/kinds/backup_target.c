@@ -87,17 +87,13 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	return 0;
 }
 
-/* The cluster feature level that each value of the field `type` requires, in the order of the values. */
-static const uint32_t type_levels[] = {FEATURE_BACKUP, FEATURE_BACKUP, FEATURE_BACKUP, FEATURE_HOST_SETUP,
-				       FEATURE_HOST_SETUP};
-
 #define S struct backup_target_spec
 static const struct field fields[] = {
 	{"kind", "backup-target", .type = FIELD_KIND, .required = true},
 	{"name", "unique among the backup targets of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .example = "nas"},
 	{"type", "the kind of storage", ENUM(type, "directory", "s3", "azure", "nfs", "smb"), .required = true,
-	 .in_specs = true, .is_column = true, .counts = COUNTS_NEVER, .levels = type_levels, .example = "directory"},
+	 .in_specs = true, .is_column = true, .counts = COUNTS_NEVER, .example = "directory"},
 	{"path", "an existing directory that is the same on all nodes", TEXT(path), .in_specs = true, .is_column = true,
 	 .example = "/var/backups/kedge"},
 	{"url", "the S3 bucket, the Azure container, nfs://HOST/EXPORT or smb://HOST/SHARE",
@@ -111,7 +107,7 @@ static const struct field fields[] = {
 	{"secret", "holds the SMB password, the S3 secret key, the Azure account key, or a SAS token", NAME(secret),
 	 .refers_to = "secret", .in_specs = true, .example = "s3-key"},
 	{"as-of", "read an S3 bucket with versions as it was at this time; the target is then read-only", TEXT(as_of),
-	 .in_specs = true, .counts = COUNTS_NEVER, .level = FEATURE_SITE_BACKUP, .example = "2026-03-01T14:30:00Z"},
+	 .in_specs = true, .counts = COUNTS_NEVER, .example = "2026-03-01T14:30:00Z"},
 	{"key",
 	 "write-only; the output of kedge backup key export, to read existing backups. If omitted, a new target "
 	 "generates a key and an existing target keeps its key",

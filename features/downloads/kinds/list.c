@@ -18,7 +18,7 @@ static int check_source(const void *spec, const struct msgpack_object *root, str
 static const struct field source_fields[] = {
 	{"kind", "image-source", .type = FIELD_KIND, .required = true},
 	{"name", "also the name of the image; give each version its own", NAME(name), .required = true,
-	 .counts = COUNTS_NEVER, .level = FEATURE_IMAGE_SOURCES, .example = "till-2"},
+	 .counts = COUNTS_NEVER, .example = "till-2"},
 	{"url", "a raw or qcow2 disk, or an ISO file; it may be compressed; `hub` is for host updates",
 	 URL(url, "https", "http", "hub"), .required = true, .in_specs = true,
 	 .example = "https://127.0.0.1:8443/till-2.qcow2"},
@@ -52,7 +52,7 @@ static int check_policy(const void *spec, const struct msgpack_object *root, str
 static const struct field policy_fields[] = {
 	{"kind", "download-policy", .type = FIELD_KIND, .required = true},
 	{"name", "always " DOWNLOAD_POLICY_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_IMAGE_SOURCES, .example = DOWNLOAD_POLICY_NAME},
+	 .example = DOWNLOAD_POLICY_NAME},
 	{"rate", "bytes per second of each download; unlimited if omitted", SIZE(rate), .min = 16 << 10,
 	 .max = 1ULL << 40, .in_specs = true, .is_column = true, .example = "1MiB"},
 	{"window", "when downloads run; at any time if omitted", TEXT(window), .in_specs = true, .is_column = true,

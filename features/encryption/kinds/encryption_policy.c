@@ -82,7 +82,7 @@ static const struct kind group_kind = {"group", "a group of key providers", "pro
 static const struct field fields[] = {
 	{"kind", ENCRYPTION_POLICY_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "always " ENCRYPTION_POLICY_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_ENCRYPTION, .example = ENCRYPTION_POLICY_NAME},
+	 .example = ENCRYPTION_POLICY_NAME},
 	{"require", "groups of key providers; a node needs every group to unlock after a reboot",
 	 LIST(require, group_kind), .required = true, .in_specs = true,
 	 .example = "[{any-of: [tpm]}, {any-of: [tang-site, vault-hq]}]"},
@@ -95,8 +95,7 @@ static const struct field fields[] = {
 	{"new-volumes",
 	 "what a new volume or disk is, unless it sets encrypted; plain also ends the alert volumes-unencrypted; if "
 	 "omitted, the policy keeps its setting, and without one they are plain",
-	 ENUM(new_volumes, "encrypted", "plain"), .in_specs = true, .stays = true, .level = FEATURE_ENCRYPT_NEW,
-	 .example = "encrypted"},
+	 ENUM(new_volumes, "encrypted", "plain"), .in_specs = true, .stays = true, .example = "encrypted"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "recovery key in the safe at headquarters"},
 };

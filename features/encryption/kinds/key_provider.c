@@ -159,7 +159,7 @@ static const struct kind role_kind = {"role", "a node's role", "the AppRole of o
 static const struct field fields[] = {
 	{"kind", KEY_PROVIDER_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "unique among the key providers of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_ENCRYPTION, .example = "tpm"},
+	 .example = "tpm"},
 	{"type", "what holds the key",
 	 ENUM(type, KEY_PROVIDER_TPM2, KEY_PROVIDER_TANG, KEY_PROVIDER_PKCS11, KEY_PROVIDER_VAULT, KEY_PROVIDER_AZURE),
 	 .required = true, .in_specs = true, .counts = COUNTS_NEVER, .is_column = true, .example = KEY_PROVIDER_TPM2},
@@ -178,7 +178,7 @@ static const struct field fields[] = {
 	{"module", "pkcs11: the name of the module in `p11-kit list-modules`", TEXT(module), .in_specs = true,
 	 .example = "opensc-pkcs11"},
 	{"network-hsm", "pkcs11: the key is in another machine, which is not stolen with a node", BOOL(network_hsm),
-	 .in_specs = true, .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"},
+	 .in_specs = true, .counts = COUNTS_NEVER, .example = "true"},
 	{"role-id", "vault: the role ID of an AppRole; without it, secret holds a token", TEXT(role_id),
 	 .in_specs = true, .example = "shop-12"},
 	{"node-roles", "vault: AppRoles for individual nodes, instead of role-id and secret",

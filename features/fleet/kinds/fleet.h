@@ -16,9 +16,7 @@
 #define FLEET_HOST_LISTEN_FILE       "listen"
 #define FLEET_SITES_MAX              2500
 #define FLEET_ROLLOUTS_MAX           64
-#define FLEET_ROLLOUTS_MAX_10        16 /* below FEATURE_AUTOMATION */
 #define FLEET_SECRETS_MAX            48
-#define FLEET_SECRETS_MAX_20         16 /* below FEATURE_CONVERGENCE */
 #define FLEET_DOCUMENTS_BYTES_MAX    (128u << 10)
 #define FLEET_SITE_SECRETS_BYTES_MAX (16u << 10)
 #define FLEET_RINGS_MAX              16

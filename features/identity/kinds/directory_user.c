@@ -8,7 +8,7 @@
 static const struct field fields[] = {
 	{"kind", "directory-user", .type = FIELD_KIND, .required = true},
 	{"name", "the account's SID", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_PASSWORD_RULES, .example = "S-1-5-21-1004336348-1177238915-682003330-1104"},
+	 .example = "S-1-5-21-1004336348-1177238915-682003330-1104"},
 	{USER_TOTP_FIELD, "write-only key for two-factor login; kept if omitted, removed by none", TEXT(totp_secret),
 	 .is_secret = true, .stays = true, .example = "REPLACETHISWITHRANDOMBASE32TEXT2"},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .example = "hardware token 17"},

@@ -144,8 +144,7 @@ static const struct kind source_network_kind = {"source-network", "a network", "
 static const struct field condition_fields[] = {
 	{"networks", "the client's address must be in one of them; any address if omitted",
 	 LIST(networks, source_network_kind), .by_name = true, .example = "[10.0.0.0/8]"},
-	{"mfa", "the login must have used multi-factor authentication", BOOL(mfa), .preset = "false",
-	 .level = FEATURE_IDENTITY},
+	{"mfa", "the login must have used multi-factor authentication", BOOL(mfa), .preset = "false"},
 };
 static const struct kind conditions_kind = {"conditions", "conditions", "requirements for each request",
 					    FIELDS(condition_fields)};
@@ -206,7 +205,7 @@ static const struct kind ldap_kind = {"ldap", "an LDAP directory", "Active Direc
 static const struct field fields[] = {
 	{"kind", "identity-provider", .type = FIELD_KIND, .required = true},
 	{"name", "its users appear as NAME/USER", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_IDENTITY, .example = "corp"},
+	 .example = "corp"},
 	{"display-name", "shown on the login page; the name if omitted", TEXT(display_name), .in_specs = true,
 	 .is_column = true, .example = "Example Corp"},
 	{"oidc", "log in with OpenID Connect", GROUP(oidc, oidc_kind), .in_specs = true},
@@ -221,8 +220,8 @@ static const struct field fields[] = {
 	 .min = USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .in_specs = true, .preset = "8h"},
 	{"check-interval", "how often each node checks the provider and refreshes its signing keys",
 	 DURATION(check_interval), .min = USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .in_specs = true, .preset = "5m"},
-	{"disabled", "refuse its logins and sessions", BOOL(disabled), .in_specs = true, .preset = "false",
-	 .is_column = true},
+	{"disabled", "refuse its logins and sessions", BOOL(disabled), .shows_default = true, .in_specs = true,
+	 .preset = "false", .is_column = true},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "company accounts"},
 	{"labels", "for filtering lists", MAP(labels), .in_specs = true, .example = "{shop: 12}"},

@@ -8,15 +8,15 @@
 
 #define IDLE_TIMEOUT_MIN (10 * USEC_PER_SEC) /* a shorter one would leave no time to correct it */
 #define DAY              (86400 * USEC_PER_SEC)
-#define RULE             .in_specs = true, .level = FEATURE_PASSWORD_RULES
+#define RULE             .in_specs = true
 
 #define S struct login_policy_spec
 static const struct field fields[] = {
 	{"kind", "login-policy", .type = FIELD_KIND, .required = true},
 	{"name", "always " LOGIN_POLICY_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_TOTP, .example = LOGIN_POLICY_NAME},
+	 .example = LOGIN_POLICY_NAME},
 	{"require-totp", "local users and those of Active Directory must set up two-factor login", BOOL(require_totp),
-	 .preset = "false", .in_specs = true, .is_column = true},
+	 .shows_default = true, .preset = "false", .in_specs = true, .is_column = true},
 	{"exempt-directories", "require-totp skips Active Directory, for example if a proxy adds a second factor",
 	 BOOL(exempt_directories), .preset = "false", RULE},
 	{"idle-timeout", "a web session ends after this time without the user's input; 0s means never",

@@ -41,8 +41,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 #define S struct role_grant_spec
 static const struct field fields[] = {
 	{"kind", "role-grant", .type = FIELD_KIND, .required = true},
-	{"name", "the grant's ID", NAME(name), .required = true, .counts = COUNTS_NEVER, .level = FEATURE_IDENTITY,
-	 .example = "anna-3f9a01c2"},
+	{"name", "the grant's ID", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "anna-3f9a01c2"},
 	{"user", "the local user who gets the role", NAME(user), FIXED, .refers_to = "user", .example = "anna"},
 	{"provider", "the identity provider of provider-user or provider-group", NAME(provider), FIXED,
 	 .refers_to = "identity-provider", .example = "entra"},

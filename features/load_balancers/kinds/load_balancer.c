@@ -78,7 +78,7 @@ static const struct field port_fields[] = {
 	{"port", "a TCP port; append /udp for UDP", TEXT(port), .required = true, .example = "53/udp"},
 	{"target", "the port of the VMs; 0 means the same", U32(target), .max = UINT16_MAX, .preset = "0"},
 	{"match-labels", "send this port only to those selected VMs that also have these labels", MAP(match_labels),
-	 .level = FEATURE_STACKS, .example = "{role: api}"},
+	 .example = "{role: api}"},
 };
 static const struct kind port_kind = {"port", "a port", "a published port", FIELDS(port_fields)};
 #undef S
@@ -91,7 +91,7 @@ static const struct field check_fields[] = {
 	{"path", "the HTTP path, which must return a status from 200 to 399; / if omitted", TEXT(path),
 	 .example = "/healthz"},
 	{"host", "the name in the HTTP Host header; the VM's address if omitted", NAME(host),
-	 .level = FEATURE_AUTOMATION, .example = "shop.example.com"},
+	 .example = "shop.example.com"},
 	{"interval", "time between probes", DURATION(interval), .min = USEC_PER_SEC, .max = 3600 * USEC_PER_SEC,
 	 .preset = "2s"},
 	{"timeout", "time limit of one probe", DURATION(timeout), .min = USEC_PER_SEC, .max = 60 * USEC_PER_SEC,
@@ -99,7 +99,7 @@ static const struct field check_fields[] = {
 	{"failures", "consecutive failures after which a VM gets no new connections", U32(failures), .min = 1,
 	 .max = 100, .preset = "2"},
 	{"partial", "only some VMs are expected to pass; the others get no traffic, but count as healthy",
-	 BOOL(partial), .preset = "false", .level = FEATURE_PARTIAL_CHECKS},
+	 BOOL(partial), .preset = "false"},
 };
 static const struct kind check_kind = {"check", "a health check", "a health check", FIELDS(check_fields)};
 #undef S
@@ -107,13 +107,12 @@ static const struct kind check_kind = {"check", "a health check", "a health chec
 #define S struct balancer_spec
 static const struct field fields[] = {
 	{"kind", BALANCER_KIND, .type = FIELD_KIND, .required = true},
-	{"name", "unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_LOAD_BALANCER, .example = "web"},
+	{"name", "unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "web"},
 	PROJECT_FIELD,
 	{"address", "an unused IPv4 address in the nodes' subnet, outside the DHCP range", TEXT(address),
 	 .required = true, .counts = COUNTS_NEVER, .in_specs = true, .is_column = true, .example = "192.168.1.80"},
 	{"shares-address", "other load balancers of the project may have the same address, with other ports",
-	 BOOL(shares_address), .preset = "false", .in_specs = true, .level = FEATURE_STACK_RUNTIME},
+	 BOOL(shares_address), .preset = "false", .in_specs = true},
 	{"network", "the network of the address; not a managed one", NAME(network), .refers_to = "network",
 	 .preset = "lan", .counts = COUNTS_NEVER, .in_specs = true},
 	{"ports", "the published ports", LIST(ports, port_kind), .by_name = true, .required = true, .in_specs = true,

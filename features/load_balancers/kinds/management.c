@@ -20,7 +20,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 static const struct field fields[] = {
 	{"kind", MANAGEMENT_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "always " MANAGEMENT_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_MANAGEMENT, .example = MANAGEMENT_NAME},
+	 .example = MANAGEMENT_NAME},
 	{"address", "an unused IPv4 address in the nodes' subnet, outside the DHCP range", TEXT(address),
 	 .required = true, .counts = COUNTS_NEVER, .in_specs = true, .is_column = true, .example = "192.168.1.10"},
 	{"port", "the TCP port at that address", U32(port), .min = 1, .max = UINT16_MAX, .preset = "7443",

@@ -113,8 +113,7 @@ static const struct kind peer_kind = {"peer", "a peer", "a WireGuard peer", FIEL
 #define S struct vpn_spec
 static const struct field fields[] = {
 	{"kind", VPN_KIND, .type = FIELD_KIND, .required = true},
-	{"name", "unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_LOAD_BALANCER, .example = "company"},
+	{"name", "unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "company"},
 	{"network", "the managed network that the peers reach", NAME(network), .required = true, .refers_to = "network",
 	 .counts = COUNTS_NEVER, .in_specs = true, .is_column = true, .example = "back"},
 	{"secret", "the secret with the private key, from wg genkey", NAME(secret), .required = true,

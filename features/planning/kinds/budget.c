@@ -6,8 +6,7 @@
 #define S struct budget_spec
 static const struct field fields[] = {
 	{"kind", "budget", .type = FIELD_KIND, .required = true},
-	{"name", "unique among budgets", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_PLANNING, .example = "shop"},
+	{"name", "unique among budgets", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "shop"},
 	{"amount", "per calendar month in UTC, in the currency of the price list", TEXT(amount), .required = true,
 	 .in_specs = true, .is_column = true, .example = "250"},
 	{"warn-at", "the percentage of the amount at which the first alert is raised", U32(warn_at), .min = 1,

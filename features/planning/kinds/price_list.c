@@ -10,7 +10,7 @@
 static const struct field fields[] = {
 	{"kind", "price-list", .type = FIELD_KIND, .required = true},
 	{"name", "always " PRICE_LIST_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_PLANNING, .example = PRICE_LIST_NAME},
+	 .example = PRICE_LIST_NAME},
 	{"currency", "shown with costs", TEXT(currency), .in_specs = true, .is_column = true, .example = "EUR"},
 	{"vcpu-hour", "the price of a vCPU of a running VM for an hour", TEXT(vcpu_hour), .in_specs = true,
 	 .is_column = true, .example = "0.01"},

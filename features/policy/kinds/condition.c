@@ -25,10 +25,8 @@ static const struct field fields[] = {
 	{"equals", "the required value", TEXT(equals), .example = "uefi"},
 	{"at-least", "a number, a size or a duration", TEXT(at_least), .example = "2"},
 	{"at-most", "a number, a size or a duration", TEXT(at_most), .example = "26h"},
-	{"one-of", "the allowed values", LIST(one_of, value_kind), .max_10 = 8, .by_name = true,
-	 .example = "[lan, shop]"},
-	{"none-of", "the forbidden values", LIST(none_of, value_kind), .max_10 = 8, .by_name = true,
-	 .example = "[any]"},
+	{"one-of", "the allowed values", LIST(one_of, value_kind), .by_name = true, .example = "[lan, shop]"},
+	{"none-of", "the forbidden values", LIST(none_of, value_kind), .by_name = true, .example = "[any]"},
 	{"is", "whether the field must have a value; in a list, in any item", ENUM(is, "set", "unset"),
 	 .example = "set"},
 };

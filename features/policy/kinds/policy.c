@@ -32,8 +32,7 @@ static const struct kind controls_kind = {"controls", "controls", "related contr
 #define S struct policy_spec
 static const struct field fields[] = {
 	{"kind", "policy", .type = FIELD_KIND, .required = true},
-	{"name", "unique among policies", NAME(name), .required = true, .counts = COUNTS_NEVER, .level = FEATURE_POLICY,
-	 .example = "replicas"},
+	{"name", "unique among policies", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "replicas"},
 	{"applies-to", "the kind of the objects; disks are part of their vm", NAME(applies_to), .preset = "vm",
 	 .in_specs = true, .is_column = true},
 	{"projects", "select only the objects of these projects", NAMES(projects), .refers_to = "project",
@@ -45,9 +44,9 @@ static const struct field fields[] = {
 	{"conditions", "what a selected object must satisfy", LIST(conditions, condition_kind), .in_specs = true,
 	 .example = "[{field: spec.disks.replicas, at-least: 2}]"},
 	{"must-exist", "the policy is also violated while it selects no object", BOOL(must_exist), .preset = "false",
-	 .in_specs = true, .level = FEATURE_AUDITORS},
+	 .in_specs = true},
 	{"auto-fix", "also give the defaults to existing objects, where nothing restarts or is erased", BOOL(auto_fix),
-	 .preset = "false", .in_specs = true, .level = FEATURE_REMEDIATION},
+	 .preset = "false", .in_specs = true},
 	{"exemptions", "objects to which the policy does not apply for a time", LIST(exemptions, exemption_kind),
 	 .in_specs = true},
 	{"controls", "related control numbers, for reports", GROUP(controls, controls_kind), .in_specs = true},

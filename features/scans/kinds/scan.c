@@ -32,8 +32,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 #define S struct scan_spec
 static const struct field fields[] = {
 	{"kind", SCAN_KIND, .type = FIELD_KIND, .required = true},
-	{"name", "always " SCAN_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER, .level = FEATURE_SCANS,
-	 .example = SCAN_NAME},
+	{"name", "always " SCAN_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER, .example = SCAN_NAME},
 	{"feed",
 	 "https://security-tracker.debian.org/tracker/debsecan/release/1, or a URL or a directory on the nodes with a "
 	 "copy",

@@ -28,14 +28,6 @@ int vm_set_period_parse(const struct vm_set_period *period, struct calendar *ret
 	return rc;
 }
 
-bool vm_set_period_needs_feature(const struct vm_set_period *period)
-{
-	for (size_t i = 0; i < period->n_days; i++)
-		if (!strstr("mon tue wed thu fri sat sun", period->days[i]))
-			return true;
-	return calendar_window_needs_feature(period->window);
-}
-
 struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version)
 {
 	struct vm_spec *vm = xcalloc(1, sizeof *vm);
@@ -167,7 +159,7 @@ static const struct field scale_fields[] = {
 	{"in-after", "how long fewer members must suffice before any are removed", DURATION(in_after),
 	 .min = USEC_PER_SEC, .max = DAY, .preset = "5m"},
 	{"forecast", "also keep enough members for the load predicted for this hour and the next", BOOL(forecast),
-	 .preset = "false"},
+	 .shows_default = true, .preset = "false"},
 	{"schedule", "periods with a higher minimum", LIST(schedule, period_kind),
 	 .example = "[{window: 08:00-18:00, min: 4}]"},
 };
@@ -178,7 +170,7 @@ static const struct kind scale_kind = {"scale", "scale", "automatic scaling", FI
 static const struct field fields[] = {
 	{"kind", VM_SET_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "unique in the cluster; the members are NAME-1, NAME-2 and so on", NAME(name), .required = true,
-	 .counts = COUNTS_NEVER, .level = FEATURE_VM_SETS, .example = "web"},
+	 .counts = COUNTS_NEVER, .example = "web"},
 	PROJECT_FIELD,
 	{"count", "the number of members, unless scale is set; if omitted, an existing set keeps its number",
 	 U32(count), .stays = true, .max = VM_SET_COUNT_MAX, .preset = "1", .in_specs = true},
@@ -191,8 +183,9 @@ static const struct field fields[] = {
 	{"ready-timeout", "a member that runs for this long without being ready is replaced, or stops an update",
 	 DURATION(ready_timeout), .min = USEC_PER_SEC, .max = 7 * DAY, .preset = "10m", .in_specs = true},
 	{"keep-disks", "keep the disks of removed members as volumes instead of erasing them", BOOL(keep_disks),
-	 .preset = "false", .in_specs = true},
-	{"paused", "neither create nor remove members", BOOL(paused), .preset = "false", .in_specs = true},
+	 .shows_default = true, .preset = "false", .in_specs = true},
+	{"paused", "neither create nor remove members", BOOL(paused), .shows_default = true, .preset = "false",
+	 .in_specs = true},
 	{"template", "a VM without kind, name and project; any change replaces the members",
 	 GROUP(template, vm_template_kind), .required = true, .in_specs = true,
 	 .example = "{memory: 1GiB, disks: [{name: root, size: 8GiB, image: debian-13}]}"},
@@ -200,7 +193,7 @@ static const struct field fields[] = {
 	{"labels", "for filtering lists; members get template.labels", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
 	{"drain-timeout", "how long a leaving member keeps running until a program reports it drained; 0 does not wait",
-	 DURATION(drain_timeout), .max = DAY, .preset = "0s", .in_specs = true, .level = FEATURE_SET_DRAINS},
+	 DURATION(drain_timeout), .max = DAY, .preset = "0s", .in_specs = true},
 };
 static struct vm_spec *sample_vm(const void *spec)
 {

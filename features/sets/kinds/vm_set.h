@@ -49,8 +49,6 @@ struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, ui
 
 /* As calendar_parse_window(), with the days of the period. */
 int vm_set_period_parse(const struct vm_set_period *period, struct calendar *ret, struct err *e);
-/* Does it require FEATURE_CALENDAR? */
-bool vm_set_period_needs_feature(const struct vm_set_period *period);
 
 extern const struct kind vm_set_kind;
 

@@ -44,7 +44,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 static const struct field fields[] = {
 	{"kind", HOST_UPDATE_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "unique among the host updates", NAME(name), .required = true, .counts = COUNTS_NEVER,
-	 .level = FEATURE_HOST_UPDATES, .example = "hosts"},
+	 .example = "hosts"},
 	{"version",
 	 "of Kedge's package or image, or a release for its newest build; if omitted, the newest in the nodes' "
 	 "repository",
@@ -53,13 +53,13 @@ static const struct field fields[] = {
 	 .is_column = true, .example = "Sun 02:00-05:00 Europe/Berlin"},
 	{"node", "only this node; if omitted, all but a witness", NAME(node), .in_specs = true, .example = "n1"},
 	{"allow-restart", "proceed although VMs, exports or the quorum are interrupted", BOOL(allow_restart),
-	 .preset = "false", .in_specs = true},
+	 .shows_default = true, .preset = "false", .in_specs = true},
 	{"deadline", "the time for each node to be drained, updated and in sync", DURATION(deadline),
 	 .min = USEC_PER_SEC, .max = 7 * 86400 * USEC_PER_SEC, .preset = "2h", .in_specs = true},
 	{"attempt", "raise it to run the update again, or ahead of its schedule", U32(attempt), .min = 1,
 	 .max = 99999999, .preset = "1", .in_specs = true},
 	{"schedule", "days, times and a time zone at which it recurs; if omitted, it runs once", TEXT(schedule),
-	 .level = FEATURE_HOLDS, .in_specs = true, .example = "Sun 02:00 Europe/Berlin"},
+	 .in_specs = true, .example = "Sun 02:00 Europe/Berlin"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "the fixes of March"},
 };

@@ -86,17 +86,6 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	return 0;
 }
 
-static uint32_t level_of_ids(const void *spec, const char **ret_field)
-{
-	const struct device_spec *d = spec;
-
-	*ret_field = "id: any";
-	for (size_t i = 0; i < d->n_nodes; i++)
-		if (strcmp(d->nodes[i].id, DEVICE_ID_ANY) == 0)
-			return FEATURE_KEPT_HARDWARE;
-	return 0;
-}
-
 #define S struct device_node
 static const struct field node_fields[] = {
 	{"node", "node name", NAME(node), .required = true, .refers_to = "node", .example = "n1"},
@@ -106,7 +95,7 @@ static const struct field node_fields[] = {
 	 .example = "A50285BI"},
 	{"port", "USB: the port that the device is plugged into, for the same purpose", TEXT(port), .example = "1-2.4"},
 	{"address", "PCI: the address; required", TEXT(address), .example = "0000:03:00.0"},
-	{"path", "serial: the port, instead of id", TEXT(path), .level = FEATURE_APPLIANCES, .example = "/dev/ttyS0"},
+	{"path", "serial: the port, instead of id", TEXT(path), .example = "/dev/ttyS0"},
 };
 static const struct kind node_kind = {"node", "a node", "the hardware on one node", FIELDS(node_fields)};
 #undef S
@@ -117,17 +106,16 @@ static const struct field fields[] = {
 	{"name", "unique among the devices of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .example = "dongle"},
 	{"type", "the bus", ENUM(type, "usb", "pci", "serial"), .required = true, .in_specs = true, .is_column = true,
-	 .counts = COUNTS_NEVER, .level = FEATURE_DEVICES, .example = "usb"},
+	 .counts = COUNTS_NEVER, .example = "usb"},
 	{"nodes", "the hardware on each node that has it", LIST(nodes, node_kind), .in_specs = true, .by_key = true,
 	 .example = "{n1: {id: '0529:0001'}}"},
 	{"auto-failover",
 	 "PCI: let the VM fail over automatically, although the device keeps working while its guest is frozen",
-	 BOOL(auto_failover), .preset = "false", .in_specs = true},
+	 BOOL(auto_failover), .shows_default = true, .preset = "false", .in_specs = true},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "licence key of the till software"},
 	{"labels", "for filtering lists: kedge device ls --label shop=12", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
 };
-const struct kind device_kind = {
-	"device",       "a device",     "USB, PCI or serial hardware of the nodes that one VM can use",
-	FIELDS(fields), .check = check, .level = level_of_ids};
+const struct kind device_kind = {"device", "a device", "USB, PCI or serial hardware of the nodes that one VM can use",
+				 FIELDS(fields), .check = check};

@@ -17,7 +17,7 @@ static const struct kind link_kind = {"link", "a link", "a further path to other
 static const struct field fields[] = {
 	{"kind", "node-profile", .type = FIELD_KIND, .required = true},
 	{"name", "the node that it applies to, which may join later", NAME(name), .required = true,
-	 .counts = COUNTS_NEVER, .level = FEATURE_PLACEMENT, .example = "n1"},
+	 .counts = COUNTS_NEVER, .example = "n1"},
 	{"zone", "the failure domain; if omitted, the one that the node joined with", NAME(zone), .in_specs = true,
 	 .is_column = true, .example = "rack-a"},
 	{"labels", "for placement.node-labels and placement.prefer-labels of VMs; visible to all users", MAP(labels),
@@ -27,8 +27,7 @@ static const struct field fields[] = {
 	{"links",
 	 "interfaces with direct cables or a second network, in order of preference; they carry the traffic between "
 	 "nodes, and the LAN takes over if they fail",
-	 LIST(links, link_kind), .by_name = true, .in_specs = true, .level = FEATURE_LINKS,
-	 .example = "[enp2s0, enp3s0]"},
+	 LIST(links, link_kind), .by_name = true, .in_specs = true, .example = "[enp2s0, enp3s0]"},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)

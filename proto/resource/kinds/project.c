@@ -77,7 +77,7 @@ static const struct field quota_fields[] = {
 	{"disk", "the size of all volumes and image files, without further copies; 0 means unlimited", SIZE(disk),
 	 .max = BYTES_MAX, .preset = "0"},
 	{"snapshots", "the size of the snapshots in the cluster at which new ones are refused; 0 means unlimited",
-	 SIZE(snapshots), .max = BYTES_MAX, .preset = "0", .level = FEATURE_MAX_PRIORITY},
+	 SIZE(snapshots), .max = BYTES_MAX, .preset = "0"},
 };
 static const struct kind quota_kind = {"quota", "a quota", "the limits of a project", FIELDS(quota_fields)};
 #undef S
@@ -94,7 +94,7 @@ static const struct kind range_kind = {"range", "a range", "a range of addresses
 static const struct field fields[] = {
 	{"kind", "project", .type = FIELD_KIND, .required = true},
 	{"name", "at most 32 characters; default exists without a definition", NAME(name), .required = true,
-	 .counts = COUNTS_NEVER, .level = FEATURE_PROJECTS, .example = "shop"},
+	 .counts = COUNTS_NEVER, .example = "shop"},
 	{"quota", "limits; a lower one stops nothing, but prevents further growth", GROUP(quota, quota_kind),
 	 .in_specs = true},
 	{"networks", "networks of the project default, such as lan, that VMs may use besides the project's own",
@@ -105,10 +105,9 @@ static const struct field fields[] = {
 	 .refers_to = "image", .in_specs = true, .example = "[debian-13]"},
 	{"addresses",
 	 "the IPv4 addresses that load balancers and NICs may be given outside managed networks; any if omitted",
-	 LIST(addresses, range_kind), .by_name = true, .in_specs = true, .level = FEATURE_AUTOMATION,
-	 .example = "[192.168.1.80/28]"},
+	 LIST(addresses, range_kind), .by_name = true, .in_specs = true, .example = "[192.168.1.80/28]"},
 	{"max-priority", "the highest ha.priority that a VM may be given", U32(max_priority), .min = 100, .max = 1000,
-	 .preset = "1000", .in_specs = true, .level = FEATURE_MAX_PRIORITY},
+	 .preset = "1000", .in_specs = true},
 	{"description", "free-form text, visible to the project's members", TEXT(description), .in_specs = true,
 	 .is_column = true, .example = "the checkout team"},
 	{"labels", "free-form key-value labels", MAP(labels), .in_specs = true, .example = "{shop: 12}"},

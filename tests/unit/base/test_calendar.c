@@ -90,9 +90,7 @@ static void windows_open_and_close(void **state)
 		assert_true(calendar_is_open(&c, opens) && calendar_is_open(&c, closes - 1));
 		assert_false(calendar_is_open(&c, closes));
 		assert_int_equal(calendar_longest_gap(&c), cases[i].gap_hours * HOUR);
-		assert_true(calendar_window_needs_feature(cases[i].text));
 	}
-	assert_false(calendar_window_needs_feature("22:00-06:00"));
 	assert_int_equal(calendar_parse_window("", &c, NULL), 0);
 	assert_int_equal(calendar_longest_gap(&c), 0);
 }

@@ -21,11 +21,11 @@ struct probe {
 #define S struct probe
 static const struct field fields[] = {
 	{"kind", "vm", .type = FIELD_KIND},
-	{"mode", "", ENUM(mode, "off", "tcp", "http"), .preset = "tcp", .in_specs = true, .level = 4},
-	{"url", "", URL(url, "http", "https"), .in_specs = true, .level = 6},
+	{"mode", "", ENUM(mode, "off", "tcp", "http"), .preset = "tcp", .in_specs = true, .level = CLUSTER_LEVEL},
+	{"url", "", URL(url, "http", "https"), .in_specs = true},
 	{"text", "", LINES(text), .in_specs = true},
 	{"every", "", DURATION(every), .min = USEC_PER_MS, .max = 86400 * USEC_PER_SEC, .preset = "60s",
-	 .in_specs = true, .level = 5},
+	 .in_specs = true, .level = CLUSTER_LEVEL},
 };
 static const struct kind probe_kind = {"vm", "a probe", "", FIELDS(fields)};
 
@@ -123,18 +123,37 @@ static void long_text_is_never_truncated(void **)
 	}
 }
 
-static void the_level_of_an_entry_only_rises(void **)
+static uint32_t level_of(const char *yaml, const char **ret_field)
+{
+	assert_int_equal(with_yaml(yaml, read_probe), 0);
+	return kind_level(&probe_kind, &probe, ret_field);
+}
+
+static void only_other_values_than_the_default_require_a_level(void **)
+{
+	const char *field = "";
+
+	assert_int_equal(level_of("{url: 'http://a', mode: tcp, every: 1m}", &field), 0);
+	assert_int_equal(level_of("{every: 2s}", &field), CLUSTER_LEVEL);
+	assert_string_equal(field, "every");
+}
+
+static void a_field_waits_for_its_level(void **)
 {
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
-	for (struct command_level c = {2}; c.level <= 5; c.level++)
+	for (struct command_level c = {2}; c.level < CLUSTER_LEVEL; c.level++)
 		assert_int_equal(apply(&f, &command_level_type, &c), 0);
-	change.level = 3; /* a network earlier in the same file */
 	assert_int_equal(with_yaml("{text: a, mode: tcp, every: 1m}", apply_probe), 0);
-	assert_int_equal(change.level, 3);
-	assert_int_equal(with_yaml("{mode: http, every: 2s}", apply_probe), 0);
-	assert_int_equal(change.level, 5);
-	assert_int_equal(with_yaml("url: http://a", apply_probe), PROTO_E_CONFLICT);
-	assert_int_equal(change.n_bodies, 2);
+	assert_true(change.level < CLUSTER_LEVEL);
+	assert_int_equal(with_yaml("mode: http", apply_probe), PROTO_E_CONFLICT);
+	assert_int_equal(change.n_bodies, 1);
+
+	assert_int_equal(apply(&f, &command_level_type, &(struct command_level){CLUSTER_LEVEL}), 0);
+	assert_int_equal(with_yaml("mode: http", apply_probe), 0);
+	assert_int_equal(change.level, CLUSTER_LEVEL);
+	assert_int_equal(with_yaml("text: b", apply_probe), 0); /* a later document does not lower it */
+	assert_int_equal(change.level, CLUSTER_LEVEL);
+	assert_int_equal(change.n_bodies, 3);
 	buf_free(&change.bodies);
 	f.s = store_close(f.s);
 }
@@ -145,7 +164,8 @@ int main(void)
 		cmocka_unit_test(values_survive_writing_and_reading),
 		cmocka_unit_test(invalid_values_are_rejected),
 		cmocka_unit_test(long_text_is_never_truncated),
-		cmocka_unit_test(the_level_of_an_entry_only_rises),
+		cmocka_unit_test(only_other_values_than_the_default_require_a_level),
+		cmocka_unit_test(a_field_waits_for_its_level),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
