@@ -24,7 +24,6 @@ struct compose {
 	json_t *overwrites;   /* likewise, the mounts whose source wins conflicts */
 
 	/* What the cluster has, if it is known. */
-	bool lacks_runtime; /* FEATURE_STACK_RUNTIME */
 	bool encrypts;
 	json_t *vms;     /* the specs of the stack's VMs, by name */
 	json_t *volumes; /* its keys are the names of the stack's volumes */

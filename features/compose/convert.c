@@ -16,8 +16,8 @@
 static const char converted_keys[] =
 	" image build platform command entrypoint environment env_file user working_dir volumes configs secrets ports"
 	" expose healthcheck networks network_mode container_name hostname links depends_on restart profiles mem_limit"
-	" mem_reservation cpus deploy scale stop_grace_period devices extra_hosts ";
-static const char runtime_keys[] = " sysctls tmpfs init stop_signal shm_size dns group_add ";
+	" mem_reservation cpus deploy scale stop_grace_period devices extra_hosts"
+	" sysctls tmpfs init stop_signal shm_size dns group_add ";
 
 json_t *compose_document(struct compose *c, const char *kind, const char *name)
 {
@@ -131,9 +131,7 @@ static void check_keys(const struct service *s)
 		if (is_one_of(key, " volumes_from pid gpus provider ") && !json_is_null(value))
 			service_refuse(s, key,
 				       "a service shares nothing with the host or with other services; remove the key");
-		else if (is_one_of(key, runtime_keys) && s->c->lacks_runtime)
-			service_note(s, key, "left out until the cluster's upgrade is finished");
-		else if (!is_one_of(key, converted_keys) && !is_one_of(key, runtime_keys) && strncmp(key, "x-", 2) != 0)
+		else if (!is_one_of(key, converted_keys) && strncmp(key, "x-", 2) != 0)
 			service_note(s, key, "left out");
 	}
 	MEMBERS_FOREACH (value_at(s->keys, "deploy"), key, value)
@@ -239,9 +237,9 @@ static void convert_vm(struct compose *c, json_t *services, const char *name)
 	s.container = compose_keep(c, json_object());
 	s.old = json_object_get(c->vms, s.vm_name);
 	s.lines = json_array_size(guests) > 0 ? compose_keep(c, json_array()) : NULL;
-	s.has_fixed_disks = c->lacks_runtime || (s.old && !s.lines && !value_at(s.old, "container.disk-limit") &&
-						 json_array_size(value_at(s.old, "container.volumes")) == 0 &&
-						 !service_setting(&s, "disk-limit", NULL));
+	s.has_fixed_disks = s.old && !s.lines && !value_at(s.old, "container.disk-limit") &&
+			    json_array_size(value_at(s.old, "container.volumes")) == 0 &&
+			    !service_setting(&s, "disk-limit", NULL);
 	text_put(value_at(s.vm, "labels"), SERVICE_LABEL, compose_name(c, NAME_BYTES_MAX, name));
 	convert_service(&s, services);
 	for (size_t i = 0; !c->error.code && (value = json_array_get(guests, i)); i++)
@@ -257,8 +255,7 @@ static void add_balancer(struct compose *c)
 	const char *name;
 
 	text_put(balancer, "address", c->address);
-	if (!c->lacks_runtime)
-		(void)json_object_set(balancer, "shares-address", json_true());
+	(void)json_object_set(balancer, "shares-address", json_true());
 	text_put(balancer, "backend-network", c->name);
 	(void)json_object_set_new(balancer, "match-labels", json_pack("{ss}", COMPOSE_STACK_LABEL, c->name));
 	(void)json_object_set_new(balancer, "check", json_pack("{ss}", "type", "none"));

@@ -191,7 +191,7 @@ static bool is_shared(struct compose *c, json_t *a, json_t *b)
 	    !(has(b, "writes") && !has(b, "is_configuration")))
 		return false;
 	if (strcmp(first, second) != 0 && has_vm(c, text_at(a, "service")) && has_vm(c, text_at(b, "service")))
-		return false; /* earlier releases kept nested directories apart */
+		return false; /* existing VMs keep their nested directories apart */
 	return covers(c, a, second) || covers(c, b, first);
 }
 
@@ -233,8 +233,6 @@ void compose_group(struct compose *c, json_t *services)
 
 	c->hosts = compose_keep(c, json_object());
 	c->binds = compose_keep(c, json_array());
-	if (c->lacks_runtime)
-		return;
 	MEMBERS_FOREACH (c->vms, name, value)
 		keep_together(c, services, name, value);
 	MEMBERS_FOREACH (services, name, value) {

@@ -24,7 +24,7 @@ struct service {
 	const struct service *host; /* whose VM it runs in as a guest, or NULL */
 	json_t *lines;              /* its settings as one of several in a VM; NULL: it is alone */
 	json_t *old;                /* the spec that its VM has in the cluster, or NULL */
-	bool has_fixed_disks;       /* one for each volume, as before FEATURE_STACK_RUNTIME */
+	bool has_fixed_disks;       /* one for each volume, as in an existing VM without a disk-limit */
 };
 
 struct mount {

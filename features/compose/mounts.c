@@ -52,19 +52,18 @@ static void note_separation(const struct service *s, const struct mount *m, bool
 				     text_at(other, "service"));
 }
 
-/* A disk belongs to one VM. Services that have to share @source are in one already, unless the cluster is too old. */
+/* A disk belongs to one VM. Services that have to share @source are in one already. */
 static void claim(const struct service *s, const struct mount *m, bool writes)
 {
 	json_t *first = json_object_get(s->c->sources, m->source);
 
 	note_separation(s, m, writes);
 	if (first && (writes || json_is_true(value_at(first, "writes"))) && s->has_fixed_disks &&
-	    (s->c->lacks_runtime || strcmp(text_at(first, "service"), s->name) == 0))
-		service_refuse(
-			s, "volumes",
-			"%s is also mounted by service '%s', but a disk has one mount; add :ro to all, or finish "
-			"the cluster's upgrade and set x-kedge.disk-limit",
-			m->source, text_at(first, "service"));
+	    strcmp(text_at(first, "service"), s->name) == 0)
+		service_refuse(s, "volumes",
+			       "%s is also mounted by service '%s', but a disk has one mount; add :ro to all, or set "
+			       "x-kedge.disk-limit",
+			       m->source, text_at(first, "service"));
 	if (!first && m->source[0])
 		(void)json_object_set_new(s->c->sources, m->source,
 					  json_pack("{ss sb}", "service", s->name, "writes", writes));
@@ -179,7 +178,7 @@ static void convert_volumes(const struct service *s)
 	MEMBERS_FOREACH (by_target, target, entry) {
 		const struct mount m = mount_read(s, entry);
 
-		if (strcmp(text_at(entry, "type"), "tmpfs") == 0 && !s->c->lacks_runtime)
+		if (strcmp(text_at(entry, "type"), "tmpfs") == 0)
 			continue; /* system.c has it */
 		if (value_at(entry, "type") && !is_one_of(text_at(entry, "type"), " bind volume "))
 			service_note(s, "volumes", "%s of the type %s is not mounted", target, text_at(entry, "type"));

@@ -97,7 +97,7 @@ static void convert_command(const struct service *s)
 	if (value_at(s->keys, "entrypoint"))
 		text_put(s->container, "entrypoint", value_text(json_array_get(words, 0)));
 	(void)json_array_remove(words, 0);
-	if (json_array_size(words) > 0 && !s->c->lacks_runtime)
+	if (json_array_size(words) > 0)
 		text_put(s->container, "entrypoint-words", compose_format(s->c, "%zu", json_array_size(words)));
 	(void)json_array_extend(words, command);
 	for (size_t i = 0; i < json_array_size(words); i++)

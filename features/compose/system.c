@@ -57,7 +57,7 @@ static void convert_hostname(const struct service *s)
 
 	if (!name[0])
 		return;
-	if (s->c->lacks_runtime || !name_is_valid(name))
+	if (!name_is_valid(name))
 		service_note(s, "hostname", "the host name is %s", s->vm_name);
 	else if (s->old && !value_at(s->old, "container.hostname") && !value_at(s->old, "container.disk-limit"))
 		service_note(s, "hostname",
@@ -94,8 +94,6 @@ void service_convert_system(const struct service *s)
 	const char *name;
 
 	convert_hostname(s);
-	if (s->c->lacks_runtime)
-		return;
 	MEMBERS_FOREACH (value_at(s->keys, "sysctls"), name, value)
 		if (compose_spend(s->c, json_array_size(value_at(whole, "sysctls"))))
 			add_sysctl(s, whole, name, value_text(value));

@@ -231,8 +231,7 @@ static void describe_root(const struct service *s)
 void service_convert_disks(const struct service *s)
 {
 	text_put(s->container, "volume-size", size_of(s));
-	if (!s->c->lacks_runtime)
-		choose_root(s);
+	choose_root(s);
 	if (s->has_fixed_disks)
 		return;
 	text_put(s->container, "disk-limit", service_setting(s, "disk-limit", USUAL_LIMIT));

@@ -325,8 +325,7 @@ static void put_volume(struct out *o, const struct view *v, const struct view_vo
 	put(o, M_volume_written_bytes_total, name, (double)r->totals[VOLUME_BYTES_WRITTEN]);
 	put(o, M_volume_reads_total, name, (double)r->totals[VOLUME_READS]);
 	put(o, M_volume_writes_total, name, (double)r->totals[VOLUME_WRITES]);
-	if (r->is_timed)
-		put_volume_waits(o, v, name, r);
+	put_volume_waits(o, v, name, r);
 }
 
 static void put_project(struct out *o, const struct store_project *project)

@@ -66,8 +66,6 @@ struct failovers {
 	struct failover *v; /* oldest first */
 	size_t n;
 	uint64_t total;
-	struct watch *watches; /* the phases that this node is measuring */
-	struct buf news;       /* struct failover each, to be sent */
 	bool is_loaded;
 	usec_t changed_at; /* 0: the file is current */
 };
@@ -158,7 +156,6 @@ void failovers_step(struct metrics *m, usec_t now);
 void failovers_receive(struct metrics *m, const uint8_t *p, size_t n);
 void failovers_send_all(struct metrics *m, node_id_t to);
 void failovers_save(struct metrics *m);
-void failovers_free(struct failovers *all);
 
 /* ---- recorded.c ---- */
 

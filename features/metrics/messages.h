@@ -79,7 +79,7 @@ struct report_vm {
 	uint64_t spoofed;
 	uint64_t drops[2];                  /* as filter_add_drops() counts them */
 	uint64_t guest_memory_bytes;        /* in use, as its balloon driver reports it; 0: unknown */
-	bool has_cpu_waits, has_disk_waits; /* false from earlier releases */
+	bool has_cpu_waits, has_disk_waits; /* the counters of these waits were measured */
 };
 
 /* For how long a volume has waited for one replica, as in struct engine_peer. */
@@ -93,10 +93,10 @@ struct report_volume {
 	uint32_t measured;
 	uint64_t totals[VOLUME_COUNTERS], rates[VOLUME_COUNTERS];
 	struct message_bin peers; /* struct engine_peer each */
-	bool has_allocated;       /* false from earlier releases */
+	bool has_allocated;
 	uint64_t allocated_bytes;
-	bool is_timed; /* this and the next as in struct engine_traffic */
-	uint64_t last_at;
+	bool is_timed;    /* always set: release 0.12 ignores the waits without it */
+	uint64_t last_at; /* as in struct engine_traffic */
 	struct report_replica replicas[REPORT_REPLICAS];
 };
 
@@ -105,7 +105,7 @@ struct peer_history_query {
 	uint64_t id, key;
 	uint64_t start_sec;
 	uint32_t step_sec, points;
-	bool is_peak;    /* earlier releases respond with the averages */
+	bool is_peak;    /* the maxima instead of the averages */
 	uint64_t object; /* its key, if @key is a record of waits; otherwise 0 */
 };
 
@@ -115,14 +115,14 @@ struct peer_history_values {
 	struct message_bin values; /* struct history_point each */
 };
 
-/* One failover. The leader and the new owner each measure a part; 0 and "" are unknown. */
+/* One failover. 0 and "" are unknown. */
 struct failover {
 	char vm[NAME_BYTES_MAX];
 	uint64_t wall; /* of the log entry; identifies the failover together with @vm */
 	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX];
 	uint64_t lease_us, takeover_us, start_us, boot_us;
-	bool is_started;           /* the new owner has begun to create the guest */
-	char uuid[NAME_BYTES_MAX]; /* of the VM; "" from release 0.2 */
+	bool is_started;           /* unused; holds its place in the encoding */
+	char uuid[NAME_BYTES_MAX]; /* of the VM; a stored one may have "" */
 };
 
 /* PEER_FAILOVERS, and the content of the file `metrics/failovers`. */

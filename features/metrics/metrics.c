@@ -23,8 +23,7 @@ struct metrics *metrics_open(const struct metrics_config *config)
 
 bool metrics_reaches(const struct metrics *m, node_id_t node)
 {
-	return !m->is_closed && node != m->config.self && net_peer_is_up(m->config.net, node) &&
-	       net_peer_level(m->config.net, node) >= FEATURE_METRICS;
+	return !m->is_closed && node != m->config.self && net_peer_is_up(m->config.net, node);
 }
 
 void metrics_send_frame(struct metrics *m, node_id_t to, const struct buf *frame)
@@ -203,7 +202,7 @@ struct metrics *metrics_free(struct metrics *m)
 	for (size_t i = 0; i < ARRAY_LEN(m->peers); i++)
 		buf_free(&m->peers[i].report);
 	free(m->sampler.minute.rows);
-	failovers_free(&m->failovers);
+	free(m->failovers.v);
 	buf_free(&m->runs.ended);
 	buf_free(&m->runs.own);
 	buf_free(&m->sampler.extra_rows);

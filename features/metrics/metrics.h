@@ -18,7 +18,7 @@ struct metrics;
 
 /* The audit trail's part of a node's report. The counts are since kedged started. */
 struct audit_status {
-	bool is_known; /* false from earlier releases */
+	bool is_known; /* the node has opened its trail */
 	uint64_t entries, refusals, lost, failed_logins;
 	uint32_t recent_failed_logins; /* within AUDIT_LOGIN_WINDOW_MINUTES */
 	char failed_login_source[ADDRESS_BYTES_MAX];
@@ -62,10 +62,7 @@ struct metrics *metrics_free(struct metrics *m);
 /* ---- events; these only take note ---- */
 
 void metrics_committed(struct metrics *m, usec_t latency);
-/* As struct node_env describes them. */
-void metrics_vm_fails_over(struct metrics *m, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited);
-void metrics_vm_starts(struct metrics *m, const struct store_vm *vm);
-void metrics_vm_resumes(struct metrics *m, const char *vm, uint64_t gen);
+void metrics_vm_resumes(struct metrics *m);
 
 /* ---- requests (docs/internals/wire.md); each @r is answered once, through config.answer ---- */
 

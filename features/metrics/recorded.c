@@ -16,7 +16,7 @@ static usec_t phase(usec_t from, usec_t to)
 	return from && to ? time_between(from, to) + (to <= from) : 0;
 }
 
-/* Those from before FEATURE_INTERRUPTIONS come first. The caller frees *@ret. */
+/* The stored ones of failovers.c come first. The caller frees *@ret. */
 static size_t list_failovers(const struct metrics *m, struct failover **ret)
 {
 	struct interruption *all;

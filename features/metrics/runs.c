@@ -115,7 +115,7 @@ void runs_receive(struct metrics *m, struct message_bin runs)
 	struct run run;
 
 	while (messages_next(&run_type, &runs, &run)) {
-		run.has_failed |= run.error[0] != '\0'; /* earlier releases have only the text */
+		run.has_failed |= run.error[0] != '\0'; /* a stored run may have only the text */
 		if (run.ended && run.kind < RUN_KINDS)
 			add_ended(&m->runs, &run);
 	}

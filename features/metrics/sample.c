@@ -35,7 +35,6 @@ struct sample {
 struct disks {
 	uint64_t read_bytes, written_bytes;
 	usec_t throttled; /* of the disk that was longest at its limit */
-	bool is_untimed;  /* kedge-vol is of an earlier release */
 };
 
 /* ---- on a worker thread ---- */
@@ -85,7 +84,6 @@ static void add_disk(const struct report_volume *before, const struct report_vol
 
 	disks->read_bytes += increase(before, now, VOLUME_BYTES_READ);
 	disks->written_bytes += increase(before, now, VOLUME_BYTES_WRITTEN);
-	disks->is_untimed |= !now->is_timed;
 	if (throttled > disks->throttled)
 		disks->throttled = throttled;
 }
@@ -101,7 +99,7 @@ static void measure_volumes(const struct sample *s, struct disks *disks, struct 
 		struct report_volume r = {.totals = {t->read_bytes, t->written_bytes, t->reads, t->writes,
 						     t->read.count, t->read.sum_us, t->write.count, t->write.sum_us,
 						     t->flush.count, t->flush.sum_us},
-					  .is_timed = t->is_timed,
+					  .is_timed = true,
 					  .last_at = t->last_at,
 					  .peers = status.peers,
 					  .has_allocated = status.incarnation != 0,
@@ -130,7 +128,7 @@ static void measure_vm(const struct sample *s, const struct node_guest *guest, c
 	r->totals[VM_DISK_READ] = before->totals[VM_DISK_READ] + disks->read_bytes;
 	r->totals[VM_DISK_WRITE] = before->totals[VM_DISK_WRITE] + disks->written_bytes;
 	r->totals[VM_DISK_THROTTLED_US] = before->totals[VM_DISK_THROTTLED_US] + disks->throttled;
-	r->has_disk_waits = !disks->is_untimed;
+	r->has_disk_waits = true;
 	r->guest_memory_bytes = s->guest_memory[guest - s->guests];
 	host_measure_nics(interfaces, s->task.m->config.dir, r);
 	r->measured = measured_after(before->measured);
@@ -164,8 +162,7 @@ static void report_vms(const struct sample *s, const struct disks *disks, struct
 static void measure_node(const struct sample *s, const struct report *before, struct report *r)
 {
 	host_measure_node(r);
-	if (s->view.level >= FEATURE_NODE_SLEEP)
-		r->milliwatts = energy_measure(&s->task.m->sampler.energy, ENERGY_DIRECTORY, clock_boottime());
+	r->milliwatts = energy_measure(&s->task.m->sampler.energy, ENERGY_DIRECTORY, clock_boottime());
 	r->measured = measured_after(before->measured);
 	r->cpu_rate = rate_of(r->cpu_us, before->cpu_us, s->elapsed);
 	host_judge_cpu(before, s->elapsed, r);
@@ -388,4 +385,9 @@ void metrics_committed(struct metrics *m, usec_t latency)
 	counts->commit_us += latency;
 	for (size_t i = 0; i < COMMIT_BUCKETS; i++)
 		counts->commit_buckets[i] += latency <= view_commit_bounds[i];
+}
+
+void metrics_vm_resumes(struct metrics *m)
+{
+	m->sampler.has_news = true;
 }

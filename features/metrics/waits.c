@@ -8,7 +8,7 @@
 
 static float per_second(const struct report_volume *r, uint64_t rate_us)
 {
-	return r->is_timed && r->measured >= MEASURED_RATES ? (float)rate_us / RATE_SCALE / USEC_PER_SEC : NAN;
+	return r->measured >= MEASURED_RATES ? (float)rate_us / RATE_SCALE / USEC_PER_SEC : NAN;
 }
 
 float waits_load(const struct report_volume *r)

@@ -45,7 +45,7 @@ enum notice_status {
 	NOTICE_HEARTBEAT,
 	NOTICE_INCIDENT,
 	NOTICE_SUMMARY,
-	/* These deliver nothing (worker/notify.h), and need FEATURE_REHEARSALS: an older relay would send them. */
+	/* These deliver nothing (worker/notify.h). */
 	NOTICE_PROBE,
 	NOTICE_CONTACT,
 };

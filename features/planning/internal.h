@@ -80,9 +80,8 @@ struct study {
 	struct view view;
 	struct placement_policy_spec policy;
 	uint64_t now_sec;
-	bool records_downtime; /* otherwise no time counts towards availability */
-	struct buf pools;      /* struct pool_outlook each, by name */
-	struct buf targets;    /* the same for backup targets, in any order */
+	struct buf pools;   /* struct pool_outlook each, by name */
+	struct buf targets; /* the same for backup targets, in any order */
 	struct pack out;
 	struct err error;
 

@@ -17,7 +17,7 @@ enum usage_counter {
 	USAGE_MEMORY,
 	USAGE_DISK,
 	USAGE_WANTED,
-	USAGE_DOWN, /* only in days from before FEATURE_INTERRUPTIONS */
+	USAGE_DOWN, /* only in stored days that predate the record of interruptions */
 	USAGE_POWER,
 	USAGE_COUNTERS
 };

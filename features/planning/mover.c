@@ -176,8 +176,7 @@ bool mover_step(struct metrics *m, usec_t now)
 	}
 	if (v->vm[0])
 		follow(m, now);
-	if (now >= v->next_tidying && store_level(m->config.store) >= FEATURE_REBALANCING &&
-	    controller_is_informed(m->config.api)) {
+	if (now >= v->next_tidying && controller_is_informed(m->config.api)) {
 		v->next_tidying = now + TIDY_EVERY;
 		tidy_homes(m);
 	}

@@ -10,8 +10,7 @@
 
 static bool has_ledger(const struct metrics *m, node_id_t node)
 {
-	return metrics_reaches(m, node) && net_peer_level(m->config.net, node) >= FEATURE_PLANNING &&
-	       m->peers[node].report.len > 0;
+	return metrics_reaches(m, node) && m->peers[node].report.len > 0;
 }
 
 static void save(struct metrics *m, bool syncs)

@@ -14,7 +14,6 @@ static void begin(struct task *t)
 	pools_take(s);
 	s->policy = *node_policy(s->m->config.node);
 	s->now_sec = s->view.wall / USEC_PER_SEC;
-	s->records_downtime = store_level(s->m->config.store) >= FEATURE_INTERRUPTIONS;
 	if (s->begin)
 		s->begin(s);
 }

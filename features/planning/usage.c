@@ -61,7 +61,7 @@ void usage_account(struct study *s)
 	divide_power(v, &rates, milliwatts_per_vcpu);
 	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++) {
 		uint64_t runs = is_running(v, vm);
-		uint64_t is_wanted = s->records_downtime && vm->is_wanted && !v->is_shut_down;
+		uint64_t is_wanted = vm->is_wanted && !v->is_shut_down;
 		const struct ledger_row row = {.counters = {runs, runs * vm->vcpus, runs * (vm->memory_bytes >> 20), 0,
 							    is_wanted, 0,
 							    runs * vm->vcpus * milliwatts_per_vcpu[vm->owner]}};
@@ -263,7 +263,7 @@ static void take_month(struct usage_report *r, const struct guest_record *guest,
 		}
 }
 
-/* The ledger has only the downtime from before FEATURE_INTERRUPTIONS. */
+/* The ledger has only the downtime of the days before the first record of interruptions. */
 static void take_downtime(struct usage_report *r)
 {
 	uint32_t first = month_of(USEC_PER_SEC * DAY_SEC * r->query.first_day);

@@ -21,7 +21,7 @@ enum severity { SEVERITY_HIGH, SEVERITY_MEDIUM, SEVERITY_UNRATED, SEVERITY_LOW, 
 struct scan_job {
 	uint64_t uid; /* of the definition */
 	char source[PATH_BYTES_MAX];
-	bool rates_unfixed;
+	bool rates_unfixed; /* false only in stored jobs that predate it */
 	/* Set for the worker. */
 	uint32_t n_systems;
 	usec_t time;

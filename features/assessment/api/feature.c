@@ -25,16 +25,9 @@ static void verified_cb(void *ctx, const struct reply *reply)
 		ctl_answer(r, reply->error.code, reply->error.text, NULL);
 }
 
-static void method_assess(struct api *api, struct request *r)
+static void method_assess(struct api *, struct request *r)
 {
-	if (store_level(api->store) < FEATURE_AUDITORS)
-		ctl_answer(
-			r, PROTO_E_CONFLICT,
-			"an assessment requires a newer cluster feature level: upgrade all nodes, and wait until the "
-			"rollback window has ended",
-			NULL);
-	else
-		call_send(ctl_caller_for(r), "audit.verify", NULL, verified_cb, r);
+	call_send(ctl_caller_for(r), "audit.verify", NULL, verified_cb, r);
 }
 
 /* clang-format off */

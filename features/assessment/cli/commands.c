@@ -46,7 +46,7 @@ static void add_unassessed(const char *name, const char *why, struct pack *p)
 	call_pack(p,
 		  ARGS(ARG_STR("section", "fleet"), ARG_STR("id", "assessed"), ARG_STR("pci_dss", ""),
 		       ARG_STR("title", "The site was assessed"), ARG_STR("result", "failed"), ARG_STR("evidence", why),
-		       ARG_STR("remedy", "repeat this when the site is online and upgraded, and its link has the "
+		       ARG_STR("remedy", "repeat this when the site is online, and its link has the "
 					 "role auditor or admin; or assess it at the site")));
 	pack_end(p);
 	pack_end(p);

@@ -118,7 +118,7 @@ int stack_update_begin(struct stack_update *u, struct err *e)
 	struct compose *c = u->c;
 	int rc = 0;
 
-	if (abilities.error.code && abilities.error.code != PROTO_E_UNKNOWN_METHOD)
+	if (abilities.error.code)
 		return err_set(e, abilities.error.code, "%s", abilities.error.text);
 	compose_choose_name(c);
 	u->existing = compose_keep(c, json_object());
@@ -130,8 +130,7 @@ int stack_update_begin(struct stack_update *u, struct err *e)
 	if (rc == 0)
 		rc = fetch_volumes(u, e);
 	c->vms = json_object_get(u->existing, "vm");
-	c->lacks_runtime = !abilities.has_runtime;
-	c->encrypts |= abilities.has_runtime && abilities.encrypts && !u->args->decrypt;
+	c->encrypts |= abilities.encrypts && !u->args->decrypt;
 	u->moves_balancer = c->address && existing(u, "load-balancer", c->name) &&
 			    strcmp(text_at(existing(u, "load-balancer", c->name), "address"), c->address) != 0;
 	if (!c->address)

@@ -146,11 +146,8 @@ void guest_metrics_find_alerts(struct trouble_list *l)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(l->api->node, &n);
-	struct store_alert *known;
+	struct store_alert *known = xrealloc(NULL, ALERTS_MAX * sizeof *known); /* mostly untouched */
 
-	if (store_level(l->api->store) < FEATURE_SILENT_GUESTS)
-		return;
-	known = xrealloc(NULL, ALERTS_MAX * sizeof *known); /* mostly untouched */
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++)
 		if (has_figures(guest_metrics_sample(l->api, vm)))
 			find_of_vm(l, vm, guest_metrics_sample(l->api, vm));

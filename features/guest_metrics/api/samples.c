@@ -86,7 +86,7 @@ void samples_publish(struct api *api, const char *uuid, const struct guest_sampl
 	message.sample = (struct message_bin){packed.data, packed.len};
 	message_encode(&sample_type, &message, &frame);
 	samples_frame(api, api->self, frame.data, frame.len);
-	node_report_broadcast(api, FEATURE_SILENT_GUESTS, &frame);
+	node_report_broadcast(api, &frame);
 	buf_free(&frame);
 	buf_free(&packed);
 }

@@ -39,7 +39,7 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 	char month[16] = "", target[DECIMAL_BYTES_MAX] = "";
 	uint32_t current = month_of(q->now), oldest = (uint32_t)time_between(DOWNTIME_MONTHS - 1, current);
 
-	if (incidents_check_level(api, e) < 0 || incidents_read_vm(api, params, q->uuid, e) < 0)
+	if (incidents_read_vm(api, params, q->uuid, e) < 0)
 		return e->code;
 	q->first = q->uuid[0] ? oldest : current;
 	q->last = current;

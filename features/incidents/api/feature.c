@@ -23,7 +23,7 @@ static const struct param params_show[] = {
 };
 
 static const struct param params_annotate[] = {
-	{"id", PARAM_INTEGER, "the incident's number", .required = true, .level = FEATURE_MAINTENANCE},
+	{"id", PARAM_INTEGER, "the incident's number", .required = true},
 	{"note", PARAM_STRING, "one line that replaces any earlier note", .required = true},
 	{"planned", PARAM_BOOLEAN, .help = "whether it counts as planned; the default is no change"},
 	{0},
@@ -103,7 +103,7 @@ static void collect(struct api *api, struct buf *out)
 	size_t n_vms;
 	const struct store_vm *vms = node_vms(api->node, &n_vms);
 
-	for (size_t i = 0; i < n_vms && store_level(api->store) >= FEATURE_INTERRUPTIONS; i++)
+	for (size_t i = 0; i < n_vms; i++)
 		if (!vms[i].is_export)
 			metric_put(out, &metrics[M_state], vms[i].spec.name,
 				   guest_state_code(observations_judge(api, &vms[i]).state), 1);
@@ -155,8 +155,6 @@ static void find_alerts(struct trouble_list *l)
 	for (size_t i = 0, n = store_guests_in_boot_loop(l->api->store, now, &all); i < n; i++)
 		(void)trouble_add(l, &alerts[BOOT_LOOP], all[i].vm, "vm %s: its guest keeps rebooting", all[i].vm);
 	free(all);
-	if (store_level(l->api->store) < FEATURE_SILENT_GUESTS)
-		return;
 	for (size_t i = 0, n = store_guests_interrupted(l->api->store, &all); i < n && l->quorum; i++)
 		find_of_guest(l, &all[i], now);
 	free(all);

@@ -13,15 +13,6 @@
 #define LIMIT_DEFAULT 50
 #define LIMIT_MAX     1000
 
-int incidents_check_level(struct api *api, struct err *e)
-{
-	if (store_level(api->store) >= FEATURE_INTERRUPTIONS)
-		return 0;
-	return err_set(e, PROTO_E_CONFLICT,
-		       "interruptions are recorded once the upgrade is complete (kedge status); until then, see `kedge "
-		       "failovers`");
-}
-
 /* A VM that exists hides the deleted ones of its name. */
 int incidents_read_vm(struct api *api, const struct msgpack_object *params, char ret[UUID_BYTES], struct err *e)
 {
@@ -75,8 +66,7 @@ int method_incident_list(struct api *api, const struct msgpack_object *params, s
 	(void)unpack_u64(unpack_key(params, "limit"), &limit);
 	if (limit == 0 || limit > LIMIT_MAX)
 		return err_set_in(e, PROTO_E_INVALID, "limit", "the limit must be a number from 1 to %d", LIMIT_MAX);
-	if (incidents_check_level(api, e) < 0 || incidents_read_vm(api, params, uuid, e) < 0 ||
-	    read_period(params, &filter, e) < 0)
+	if (incidents_read_vm(api, params, uuid, e) < 0 || read_period(params, &filter, e) < 0)
 		return e->code;
 	scope_projects(api->caller, &projects);
 	pack_map(out);
@@ -147,7 +137,6 @@ static int annotate(struct api *api, const struct incident *x, const struct msgp
 				   note->is_planned ? "no longer" : "again");
 		change_add(c, &command_interruption_note_type, note);
 	}
-	change_require_level(c, FEATURE_MAINTENANCE);
 	return 0;
 }
 

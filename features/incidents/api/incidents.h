@@ -6,8 +6,6 @@
 #include "agent/api/feature.h"
 #include "store/history/interruptions.h"
 
-/* Fails with a remedy while nothing is recorded. */
-[[nodiscard]] int incidents_check_level(struct api *api, struct err *e);
 /* The UUID for the parameter `vm`, which is a name or a UUID, or "" without it. */
 [[nodiscard]] int incidents_read_vm(struct api *api, const struct msgpack_object *params, char ret[UUID_BYTES],
 				    struct err *e);

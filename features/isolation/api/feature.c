@@ -46,7 +46,7 @@ struct isolations *isolations_of(struct api *api)
 	struct isolations *all = feature_state(api, isolation_feature);
 	char first[1][NAME_BYTES_MAX];
 
-	if (all->changes == store_changes(api->store) || store_level(api->store) < FEATURE_ISOLATION)
+	if (all->changes == store_changes(api->store))
 		return all;
 	all->changes = store_changes(api->store);
 	if (!all->names && store_resource_names(api->store, ISOLATION_KIND, "", first, 1) > 0)
@@ -157,7 +157,7 @@ static bool step(struct api *api)
 	struct isolations *all = isolations_of(api);
 	usec_t now = clock_boottime();
 
-	if (all->is_closed || store_level(api->store) < FEATURE_ISOLATION)
+	if (all->is_closed)
 		return false;
 	isolation_cut_step(api, now);
 	if (all->n > 0 && now >= all->next_snapshot && controller_is_informed(api)) {

@@ -90,7 +90,6 @@ static int isolate(struct api *api, const struct msgpack_object *params, struct 
 	change_add(c, &command_resource_put_type, &put);
 	change_add(c, &command_resource_own_type,
 		   &(struct command_resource_own){put.key, .status = {status.data, status.len}});
-	change_require_level(c, FEATURE_ISOLATION);
 	buf_free(&status);
 	return 0;
 }
@@ -157,7 +156,7 @@ static int confirm(struct api *api, const struct msgpack_object *params, struct 
 }
 
 static const struct param params_isolate[] = {
-	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_ISOLATION},
+	{"name", PARAM_STRING, "the VM", .required = true},
 	{"no_snapshot", PARAM_BOOLEAN, .help = "do not take a snapshot"},
 	{0},
 };

@@ -314,6 +314,5 @@ void services_pack_report(struct api *api, struct pack *p)
 {
 	pack_states(api, BALANCER_KIND, p);
 	pack_states(api, VPN_KIND, p);
-	if (store_level(api->store) >= FEATURE_MANAGEMENT)
-		pack_states(api, MANAGEMENT_KIND, p);
+	pack_states(api, MANAGEMENT_KIND, p);
 }

@@ -57,8 +57,7 @@ static void proposed_cb(void *ctx, int, const struct store_result *)
 
 static void propose(struct api *api, struct maintenance *m, const struct change *c, usec_t now)
 {
-	struct command_head head = {
-		.level = FEATURE_MAINTENANCE, .wall = now, .actor = "leader", .bodies = c->n_bodies};
+	struct command_head head = {.wall = now, .actor = "leader", .bodies = c->n_bodies};
 	struct buf entry = {0};
 
 	command_begin(&head, &entry);
@@ -75,8 +74,7 @@ bool maintenance_step(struct api *api)
 	struct interruption *recent;
 	struct change c = {0};
 
-	if (m->is_proposing || clock_boottime() < m->next_look || !node_leads(api->node) ||
-	    store_level(api->store) < FEATURE_MAINTENANCE)
+	if (m->is_proposing || clock_boottime() < m->next_look || !node_leads(api->node))
 		return false;
 	m->next_look = clock_boottime() + LOOK_EVERY;
 	consensus_view(api->consensus, &raft);

@@ -78,12 +78,8 @@ static void on_event(struct api *api, const struct feature_event *event)
 
 	if (event->type == EVENT_COMMITTED)
 		metrics_committed(m, event->duration);
-	else if (event->type == EVENT_VM_FAILS_OVER)
-		metrics_vm_fails_over(m, event->vm, event->to, event->wall, event->duration);
-	else if (event->type == EVENT_VM_STARTS)
-		metrics_vm_starts(m, event->vm);
-	else
-		metrics_vm_resumes(m, event->vm->spec.name, event->vm->gen);
+	else if (event->type == EVENT_VM_RESUMES)
+		metrics_vm_resumes(m);
 }
 
 const struct feature metrics_feature[] = {{

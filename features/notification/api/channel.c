@@ -152,7 +152,7 @@ static bool needs_reminder(const struct target *t, struct channel *c, const stru
 {
 	usec_t now = clock_cluster();
 
-	if (!has_critical(&n->firing) || store_level(c->api->store) < FEATURE_MESSAGES)
+	if (!has_critical(&n->firing))
 		c->told_critical = 0;
 	else if (!c->told_critical || c->told_critical > now + t->spec.remind) /* the clock was set back */
 		c->told_critical = now;

@@ -67,7 +67,7 @@ static void unpack_ids(const struct msgpack_object *list, struct incident_ids *r
 		ret->n += unpack_u64(unpack_at(list, i), &ret->v[ret->n]);
 }
 
-/* Earlier releases read only `incident` and `open`, and rather repeat a message than lose one. */
+/* `seen`, `waiting` and `all_open` refine `incident` and `open`, which a stored status may have alone. */
 static void pack_durable(const struct target *t, struct buf *ret)
 {
 	const struct incident_progress *x = &t->incidents;
@@ -128,8 +128,7 @@ static void stored_cb(void *ctx, int status, const struct store_result *result)
 static void store_status(struct notifier *n, const struct target *t)
 {
 	static const struct target unused;
-	struct command_head head = {
-		.level = FEATURE_RESOURCES, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
+	struct command_head head = {.wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct command_resource_status body = {.key = resource_key(notification_kind.name, t->spec.name),
 					       .uid = t->uid};
 	struct buf status = {0}, old = {0}, entry = {0};
@@ -382,7 +381,7 @@ void notifier_step(struct notifier *n)
 	struct consensus_view raft;
 
 	notifier_test_step(n->api, false);
-	if (now < n->next_look || store_level(n->api->store) < FEATURE_RESOURCES)
+	if (now < n->next_look)
 		return;
 	n->next_look = now + LOOK_EVERY;
 	consensus_view(n->api->consensus, &raft);

@@ -98,9 +98,7 @@ static void own_probed_cb(void *ctx, const char *error)
 static bool probe_others(struct notifier_test *t)
 {
 	struct store_node hosts[NODES_MAX];
-	size_t n = t->spec.url[0] && node_expects_rehearsals(t->api->node)
-			   ? store_hosts(t->api->store, hosts, NODES_MAX)
-			   : 0;
+	size_t n = t->spec.url[0] ? store_hosts(t->api->store, hosts, NODES_MAX) : 0;
 
 	for (size_t i = 0; i < n; i++)
 		if (hosts[i].node != t->api->self)

@@ -101,8 +101,7 @@ static bool is_relay(struct api *api, node_id_t node)
 {
 	struct store_node row;
 
-	return node != api->self && net_peer_is_up(api->net, node) &&
-	       net_peer_level(api->net, node) >= FEATURE_ALERT_RELAYS && store_node(api->store, node, &row) &&
+	return node != api->self && net_peer_is_up(api->net, node) && store_node(api->store, node, &row) &&
 	       !store_node_is_witness(&row);
 }
 

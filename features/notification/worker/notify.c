@@ -43,7 +43,7 @@ static void explain(const struct worker_notify *n, const struct buf *response, s
 static int send_webhook(const struct worker *w, struct worker_notify *n, const struct buf *body, struct err *e)
 {
 	char bearer[sizeof n->secret + 32], *rest = NULL;
-	const char *headers[8] = {"Content-Type: application/json"}; /* an older kedged names none */
+	const char *headers[8] = {0};
 	struct buf response = {0};
 	struct http_post post = {.url = n->url,
 				 .headers = headers,
@@ -53,7 +53,7 @@ static int send_webhook(const struct worker *w, struct worker_notify *n, const s
 				 .password = n->secret,
 				 .response = &response,
 				 .is_get = n->is_get};
-	size_t count = n->headers[0] ? 0 : 1;
+	size_t count = 0;
 	int rc;
 
 	for (char *line = strtok_r(n->headers, "\n", &rest); line && count + 2 < ARRAY_LEN(headers);

@@ -109,7 +109,6 @@ static void lead_plan(struct api *api, const char *name, usec_t now)
 	}
 	follow_schedule(&s);
 	controller_add_status(api, &s.change, &s.key, &patch_status_type, &plan.status);
-	change_require_level(&s.change, FEATURE_REMEDIATION);
 	all->is_proposing = controller_propose(api, &s.key, &s.change, proposed_cb, all);
 }
 

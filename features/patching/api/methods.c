@@ -15,14 +15,13 @@
 #define MANUAL "manual"
 
 static const struct param params_run[] = {
-	{"name", PARAM_STRING, "the patch plan", .required = true, .level = FEATURE_REMEDIATION},
+	{"name", PARAM_STRING, "the patch plan", .required = true},
 	{"dry_run", PARAM_BOOLEAN, .help = "only list the VMs"},
 	{0},
 };
 
 static const struct param params_patch[] = {
-	{"plan", PARAM_OBJECT, "fields of a patch-plan, without kind, name, project and schedule", .required = true,
-	 .level = FEATURE_REMEDIATION},
+	{"plan", PARAM_OBJECT, "fields of a patch-plan, without kind, name, project and schedule", .required = true},
 	{"dry_run", PARAM_BOOLEAN, .help = "only list the VMs"},
 	{0},
 };
@@ -37,7 +36,6 @@ static void add_status(struct api *api, const struct patch_plan *plan, const cha
 	own.status = (struct message_bin){packed.data, packed.len};
 	change_add(c, &command_resource_own_type, &own);
 	controller_add_event(c, &own.key, "%s by %s", event, api->caller->name);
-	change_require_level(c, FEATURE_REMEDIATION);
 	buf_free(&packed);
 }
 

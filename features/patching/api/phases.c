@@ -36,11 +36,6 @@ static int wait_for(const struct patch_step *s, const char *text)
 	return err_set(&s->run->delay, PROTO_E_NOT_YET, "%s", text);
 }
 
-static bool has_windows(const struct patch_step *s)
-{
-	return store_level(s->api->store) >= FEATURE_PATCH_WINDOWS;
-}
-
 /* ---- before the update ---- */
 
 static bool is_open(const struct patch_step *s)
@@ -97,13 +92,12 @@ static int choose(struct patch_step *s, struct err *e)
 		return conclude(s, e);
 	hold = holds_ask(s->api, ACTOR_PATCH, vm, s->spec->window, &s->run->delay);
 	s->run->is_held = hold != HOLD_NONE;
-	if (hold > HOLD_WINDOW && has_windows(s) && !s->status->postponed)
+	if (hold > HOLD_WINDOW && !s->status->postponed)
 		s->status->postponed = PATCH_WAS_HELD;
 	if (hold != HOLD_NONE)
 		return PROTO_E_NOT_YET;
 	(void)store_resource(s->api->store, "vm", vm->spec.name, &row);
-	if (has_windows(s))
-		memcpy(s->status->previous, s->status->vm, sizeof s->status->previous);
+	memcpy(s->status->previous, s->status->vm, sizeof s->status->previous);
 	memcpy(s->status->vm, vm->spec.name, sizeof s->status->vm);
 	s->status->uid = row.uid;
 	s->status->snapshot[0] = '\0';
@@ -167,7 +161,7 @@ static int prepare(struct patch_step *s, struct err *e)
 		count(s->status, &s->status->current);
 		return PATCH_CHOOSING;
 	}
-	if (has_windows(s) && backend_verdict_if_shared(s->api, s->status->vm).is_selected)
+	if (backend_verdict_if_shared(s->api, s->status->vm).is_selected)
 		return in_window(s, PATCH_DRAINING, e);
 	return begin_update(s, e);
 }
@@ -372,7 +366,7 @@ static enum patch_phase pass_over(struct patch_step *s, const char *why)
 
 	patch_describe(t, why, text);
 	controller_add_event(&s->change, &s->key, "failed: %s", text);
-	if (t->phase == PATCH_CHOOSING || !has_windows(s)) {
+	if (t->phase == PATCH_CHOOSING) {
 		text_fit(t->error, sizeof t->error, text);
 		return PATCH_FAILED;
 	}

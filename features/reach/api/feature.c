@@ -99,7 +99,7 @@ static void method_drops(struct api *api, struct request *r)
 	begin(api, r, inquiry_list_drops);
 }
 
-#define VM_NAME {"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_DENY_RULES}
+#define VM_NAME {"name", PARAM_STRING, "the VM", .required = true}
 
 static const struct param params_reach[] = {
 	VM_NAME,

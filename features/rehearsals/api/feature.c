@@ -43,7 +43,7 @@ void rehearsals_visit(struct api *api, const struct scheduler_node *node, rehear
 	size_t n;
 	const struct rehearsal *records = node_rehearsals(api->node, node->node, &n);
 
-	if (!node->is_up || !node_expects_rehearsals(api->node))
+	if (!node->is_up)
 		return;
 	visit_vms(api, node, visit, ctx);
 	for (size_t i = 0; i < n; i++)
@@ -92,7 +92,7 @@ static void pack_own(struct list *l)
 		pack_cb(l, l->api->self, &records[i]);
 	pack_end(l->out);
 	pack_kv_bool(l->out, "complete", false);
-	pack_kv_bool(l->out, "enabled", node_expects_rehearsals(l->api->node));
+	pack_kv_bool(l->out, "enabled", true);
 	pack_kv_str(l->out, "failover", NULL);
 	pack_kv_str(l->out, "may_fail", NULL);
 	pack_end(l->out);
@@ -125,7 +125,7 @@ static int method_list_rehearsals(struct api *api, const struct msgpack_object *
 		pack_kv_u64(out, rehearsal_result_name(i), l.counts[i]);
 	pack_kv_bool(out, "complete", l.counts[REHEARSAL_PENDING] + l.due == 0 && !awaits_checks);
 	pack_kv_u64(out, "due_again", l.due);
-	pack_kv_bool(out, "enabled", node_expects_rehearsals(api->node));
+	pack_kv_bool(out, "enabled", true);
 	pack_kv_u64(out, "round", node_rehearsal_round(api->node));
 	pack_kv_str(out, "failover", promise_answer_value(api, promise_of_cluster(api, may_fail)));
 	pack_kv_str(out, "may_fail", may_fail);
@@ -148,9 +148,6 @@ static int method_start(struct api *api, const struct msgpack_object *params, st
 	if (!node_leads(api->node))
 		return err_set(e, PROTO_E_INVALID,
 			       "only the leader can start rehearsals; repeat the request without stale");
-	if (!node_expects_rehearsals(api->node))
-		return err_set(e, PROTO_E_CONFLICT,
-			       "nodes do not rehearse until the rollback window of the upgrade has ended");
 	(void)unpack_u64(unpack_key(params, "round"), &round);
 	pack_map(out);
 	pack_kv_u64(out, "round", node_request_rehearsals(api->node, round));

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The alerts and metrics of rehearsals, and of the links that a quorum would need. */
 #include "agent/machine_check.h"
-#include "base/blank_export.h"
 #include "features/rehearsals/api/rehearsals.h"
 #include "proto/resource/resource.h"
 
@@ -149,9 +148,8 @@ static void find_long_wait(struct trouble_list *l, const struct scheduler_node *
 	t = trouble_add(l, &rehearsals_alerts[FAILED], name, "node %s has not managed to rehearse vm %s", name,
 			w->first.name);
 	node_peer_status(l->api->node, node->node, &peer);
-	if (strverscmp(peer.info.engine_version, NBD_BLANK_SINCE) < 0)
-		text_fit(t->remedy, sizeof t->remedy,
-			 "restart its kedge-vol, which is not running or of an earlier release");
+	if (!peer.info.has_engine)
+		text_fit(t->remedy, sizeof t->remedy, "restart its kedge-vol, which is not running");
 }
 
 /* ---- links ---- */

@@ -44,9 +44,7 @@ static void print_list(const struct msgpack_object *result)
 		}
 		table_print(&t, "");
 	} else {
-		(void)puts(flag_of(result, "enabled")
-				   ? "No available node has anything to rehearse."
-				   : "Nodes do not rehearse until the rollback window of the upgrade has ended.");
+		(void)puts("No available node has anything to rehearse.");
 	}
 	(void)printf("\n%s\n", wording_of(text_of(result, "may_fail", text, sizeof text)));
 }

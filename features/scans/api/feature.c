@@ -44,7 +44,7 @@ static void add_job(struct api *api, const char *id, struct change *c)
 	const struct resource_key key = resource_key(SCAN_KIND, SCAN_NAME);
 	const struct scan_view *v = scans_view(api);
 	struct command_job_create create = {.kind = SCAN_KIND, .object = SCAN_NAME, .summary = "nodes and guests"};
-	struct scan_job job = {.uid = v->row.uid, .rates_unfixed = store_level(api->store) >= FEATURE_UNFIXED_FINDINGS};
+	struct scan_job job = {.uid = v->row.uid, .rates_unfixed = true};
 	struct buf spec = {0};
 
 	text_fit(create.id, sizeof create.id, id);
@@ -53,7 +53,6 @@ static void add_job(struct api *api, const char *id, struct change *c)
 	create.spec = (struct message_bin){spec.data, spec.len};
 	change_add(c, &command_job_create_type, &create);
 	controller_add_status(api, c, &key, &status_type, &(struct scan_status){v->row.revision, clock_cluster()});
-	change_require_level(c, FEATURE_SCANS);
 	buf_free(&spec);
 }
 

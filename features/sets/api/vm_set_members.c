@@ -117,7 +117,7 @@ bool member_awaits_drain(const struct vm_set_spec *set, const struct member_vm *
 }
 
 static const struct param params_drained[] = {
-	{"name", PARAM_STRING, "the VM set", .required = true, .level = FEATURE_SET_DRAINS},
+	{"name", PARAM_STRING, "the VM set", .required = true},
 	{"member", PARAM_STRING, "the member that is leaving", .required = true},
 	{0},
 };
@@ -149,7 +149,6 @@ static int confirm_drain(struct api *api, const struct msgpack_object *params, s
 	key = resource_key(VM_SET_KIND, name);
 	member_add_status(c, &key, member, &status);
 	controller_add_event(c, &key, "%s is drained", member);
-	change_require_level(c, FEATURE_SET_DRAINS);
 	return 0;
 }
 
@@ -205,7 +204,6 @@ void member_add_deletion(struct api *api, const struct vm_set_spec *set, const s
 static void disown(const char *kind, const char *name, struct change *c)
 {
 	change_add(c, &command_resource_own_type, &(struct command_resource_own){.key = resource_key(kind, name)});
-	change_require_level(c, FEATURE_VM_SETS);
 }
 
 bool vm_set_erase_disk(struct api *api, const struct vm_set_spec *set, struct change *c, struct resource_key *ret)

@@ -234,7 +234,7 @@ static void drop_limited(const struct plan *plan, struct census *c)
 	const struct vm_set_scale *scale = &((const struct vm_set_spec *)plan->spec)->scale;
 	size_t certain = c->n > scale->min ? c->n : scale->min;
 
-	if (scale->max && certain < c->desired && store_level(plan->api->store) >= FEATURE_SET_RESERVE)
+	if (scale->max && certain < c->desired)
 		c->desired = certain;
 }
 
@@ -276,7 +276,7 @@ static int try_growth(const struct plan *plan, const struct census *c, uint64_t 
 {
 	struct vm_proposal all[2 * GROUP_VMS_MAX];
 
-	if (store_level(plan->api->store) < FEATURE_SET_RESERVE || node_failover_is_near(plan->api->node))
+	if (node_failover_is_near(plan->api->node))
 		return 0;
 	return node_admit_growth(plan->api->node, all, propose_members(plan, c, version, needs, all), e);
 }

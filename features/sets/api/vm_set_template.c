@@ -267,7 +267,7 @@ static void complete(const struct plan *plan, const struct msgpack_object *membe
 	const struct vm_set_spec *old = plan->old;
 
 	if (!unpack_key(member, "hardware"))
-		template->hardware = old ? old->template.hardware : vm_hardware_latest(store_level(plan->api->store));
+		template->hardware = old ? old->template.hardware : VM_HARDWARE_LATEST;
 	if (unpack_key(member, "networks"))
 		return;
 	if (old) {
@@ -367,17 +367,6 @@ static int predict(struct plan *plan, const struct vm_set_private *private, bool
 	return is_new ? rc : 0;
 }
 
-static void require_calendar(struct plan *plan)
-{
-	const struct vm_set_scale *scale = &((const struct vm_set_spec *)plan->spec)->scale;
-
-	for (size_t i = 0; i < scale->n_schedule; i++)
-		if (vm_set_period_needs_feature(&scale->schedule[i])) {
-			plan->level = FEATURE_CALENDAR;
-			plan->feature = "this form of scale.schedule";
-		}
-}
-
 int vm_set_validate(struct plan *plan, struct mistake *m)
 {
 	const struct principal *caller = plan->api->caller;
@@ -389,7 +378,6 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	int rc;
 
 	complete_count(plan);
-	require_calendar(plan);
 	rc = vm_set_kind.check(plan->spec, NULL, m); /* the flat shape has not been checked */
 	if (rc < 0)
 		return rc;

@@ -248,7 +248,7 @@ static bool limit(struct visit *v, struct set_step *step)
 {
 	struct set_step instead;
 
-	if (step->action != SET_CREATE || !v->may_retry || store_level(v->api->store) < FEATURE_SET_RESERVE)
+	if (step->action != SET_CREATE || !v->may_retry)
 		return false;
 	instead = set_step_at_limit(v->seen, v->n, (uint32_t)v->status.desired, v->demand.min);
 	if (instead.action == SET_CREATE ||

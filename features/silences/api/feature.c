@@ -55,7 +55,6 @@ static void add_row(const struct silence *s, struct change *c)
 
 	store_silence_encode(s, &spec);
 	put.spec = (struct message_bin){spec.data, spec.len};
-	change_require_level(c, FEATURE_SILENCES);
 	change_add(c, &command_resource_put_type, &put);
 	effect_add(c->effects, EFFECT_WARNING, "alert", s->code, "of %s is %s",
 		   s->object[0] ? s->object : "the cluster", s->until ? "silenced" : "no longer silenced");
@@ -174,7 +173,7 @@ static int method_unsilence(struct api *api, const struct msgpack_object *params
 }
 
 static const struct param params_silence[] = {
-	{"alert", PARAM_STRING, "the code of an active alert", .required = true, .level = FEATURE_SILENCES},
+	{"alert", PARAM_STRING, "the code of an active alert", .required = true},
 	{"object", PARAM_STRING, .help = "its object; the default is all that have this alert now"},
 	{"duration_sec", PARAM_INTEGER, "how long the silence lasts, at most 90 days", .required = true},
 	{"reason", PARAM_STRING, "one line that is shown with the alert", .required = true},
@@ -182,7 +181,7 @@ static const struct param params_silence[] = {
 };
 
 static const struct param params_unsilence[] = {
-	{"alert", PARAM_STRING, "the code of a silenced alert", .required = true, .level = FEATURE_SILENCES},
+	{"alert", PARAM_STRING, "the code of a silenced alert", .required = true},
 	{"object", PARAM_STRING, .help = "its object; the default is all"},
 	{0},
 };

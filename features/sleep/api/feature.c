@@ -21,7 +21,6 @@ void sleep_add_change(const struct store_node *node, const struct sleep_change *
 
 	memcpy(command.event, next->event, sizeof command.event);
 	change_add(c, &command_node_sleep_type, &command);
-	change_require_level(c, FEATURE_NODE_SLEEP);
 }
 
 static void armed_cb(void *ctx, const struct reply *reply)

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #define DEADLINE_SEC_MAX 86400
-#define NAME             "name", PARAM_STRING, "the node's name", .required = true, .level = FEATURE_NODE_SLEEP
+#define NAME             "name", PARAM_STRING, "the node's name", .required = true
 #define DEADLINE "deadline_sec", PARAM_INTEGER, .help = "the time for a boot, or for a step without progress (300)"
 
 static const struct param params_sleep[] = {

@@ -12,11 +12,6 @@ static int find_node(struct api *api, const struct msgpack_object *params, struc
 		return e->code;
 	if (store_node_is_witness(ret))
 		return err_set(e, PROTO_E_INVALID, "node '%s' is a witness, and has no replicas", ret->name);
-	if (store_level(api->store) < FEATURE_SICK_PARTS)
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"node '%s': replicas cannot be set aside until the rollback window of the upgrade has ended",
-			ret->name);
 	return 0;
 }
 
@@ -25,7 +20,6 @@ static void add_verdict(struct change *c, node_id_t node, usec_t duration)
 	const struct command_node_unreliable verdict = {node, UNRELIABLE_SET_ASIDE, duration,
 							"its replicas are set aside"};
 
-	change_require_level(c, FEATURE_SICK_PARTS);
 	change_add(c, &command_node_unreliable_type, &verdict);
 }
 

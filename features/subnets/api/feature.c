@@ -136,7 +136,7 @@ static bool core_report(struct api *api, struct pack *p)
 	struct subnets_state *s = feature_state(api, subnets_feature);
 	usec_t now = clock_boottime();
 
-	if (s->report.len == 0 || store_level(api->store) < FEATURE_ROUTER_VMS)
+	if (s->report.len == 0)
 		return false;
 	pack_key(p, SUBNETS_REPORT);
 	pack_raw(p, s->report.data, s->report.len);

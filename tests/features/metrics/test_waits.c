@@ -40,13 +40,12 @@ static void overlapping_requests_share_the_time(void **)
 {
 	const uint64_t always = RATE_SCALE * USEC_PER_SEC;
 	struct report_volume r = {.measured = MEASURED_RATES,
-				  .is_timed = true,
 				  .rates = {[VOLUME_WRITES_DONE] = 8 * RATE_SCALE, [VOLUME_WRITE_US] = 4 * always},
 				  .replicas = {{.node = 1, .rate = always}, {.node = 9, .rate = 3 * always}}};
 
 	assert_true(waits_latency(&r) == 0.5f && waits_replica_share(&r, 1) == 0.75f);
 	assert_int_equal(waits_slowest_replica(&r), 9);
-	r.is_timed = false;
+	r.measured = MEASURED_TOTALS;
 	assert_true(isnan(waits_latency(&r)) && waits_slowest_replica(&r) == 0);
 }
 

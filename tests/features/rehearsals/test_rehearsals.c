@@ -104,7 +104,7 @@ static void move(unsigned i, node_id_t to)
 	node_refresh(n);
 }
 
-static int set_up_at(uint32_t level)
+static int set_up(void **)
 {
 	const struct node_env env = {.now = now_cb,
 				     .page_now = now_cb,
@@ -119,7 +119,7 @@ static int set_up_at(uint32_t level)
 	n_trials = n_cancelled = n_sent = failures = 0;
 	is_trying = hangs = false;
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
-	for (uint32_t i = 2; i <= level; i++)
+	for (uint32_t i = 2; i <= CLUSTER_LEVEL; i++)
 		assert_int_equal(apply(&f, &command_level_type, &(struct command_level){i}), 0);
 	assert_int_equal(apply(&f, &command_genesis_type, &(struct command_genesis){.cluster = "c1", .name = "k"}), 0);
 	for (uint32_t i = 1; i <= NODES; i++) {
@@ -139,16 +139,6 @@ static int set_up_at(uint32_t level)
 		move(i, 1);
 	}
 	return 0;
-}
-
-static int set_up(void **)
-{
-	return set_up_at(CLUSTER_LEVEL);
-}
-
-static int set_up_mixed(void **)
-{
-	return set_up_at(FEATURE_REHEARSALS - 1);
 }
 
 static int tear_down(void **)
@@ -245,16 +235,6 @@ static void a_hung_trial_fails(void **)
 	run_for(100 * SEC);
 	assert_int_equal(n_cancelled, 1);
 	assert_int_equal(count(REHEARSAL_FAILED), 1);
-}
-
-static void nothing_is_tried_while_a_rollback_is_possible(void **)
-{
-	struct scheduler_vm vms[VMS] = {0};
-
-	run_for(10 * SEC);
-	assert_int_equal(n_trials, 0);
-	node_standbys_view(n, true, vms);
-	assert_int_equal(vms[0].unverified, 0);
 }
 
 /* ---- the leader ---- */
@@ -402,7 +382,6 @@ int main(void)
 		T(a_fault_of_the_node_is_found_within_an_hour_and_its_repair_within_a_minute),
 		T(a_real_start_cancels_it),
 		T(a_hung_trial_fails),
-		cmocka_unit_test_setup_teardown(nothing_is_tried_while_a_rollback_is_possible, set_up_mixed, tear_down),
 		T(a_round_disregards_earlier_reports),
 		T(a_round_keeps_failures_until_they_are_tried_again),
 		T(a_damaged_report_yields_a_sorted_list),

@@ -4,7 +4,6 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/requests/scope.h"
-#include "base/date.h"
 #include "features/policy/api/feature.h"
 
 #include <stdlib.h>
@@ -35,11 +34,6 @@ static int validate(struct plan *plan, struct mistake *)
 	const struct policy_spec *p = plan->spec;
 	const struct kind_ops *ops;
 
-	for (const struct policy_exemption *x = p->exemptions; x < p->exemptions + p->n_exemptions; x++)
-		if (!date_parse(x->expires, DATE_DAY) && !date_parse(x->expires, DATE_UTC)) {
-			plan->level = FEATURE_AUTOMATION;
-			plan->feature = "a time with an offset";
-		}
 	for (size_t i = 0; strcmp(p->effect, "deny") == 0 && (ops = kind_ops_at(i)); i++) {
 		char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";
 
