@@ -72,7 +72,7 @@ static void drop_plan_labels(struct store *store, const struct conflict_search *
 {
 	char names[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
 
-	if (store_level(store) >= FEATURE_STACK_RECOVERY && unpack_key(unpack_key(q->vm, "labels"), STACK_LABEL))
+	if (unpack_key(unpack_key(q->vm, "labels"), STACK_LABEL))
 		drop_label(q->changes, STACK_LABEL);
 	for (size_t i = 0, n = store_resource_names(store, SITE_PLAN_KIND, "", names, ARRAY_LEN(names)); i < n; i++) {
 		struct buf stored = {0};
@@ -127,7 +127,7 @@ bool conflicts_find_user(struct store *store, const char *vm, const char *networ
 {
 	char (*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
 	size_t n = store_vms_saying(store, value, names, VMS_MAX);
-	bool is_global = !network || store_level(store) < FEATURE_ROUTER_VMS, taken = false;
+	bool taken = false;
 
 	for (size_t i = 0; i < n && !taken; i++) {
 		struct buf stored = {0};
@@ -137,7 +137,7 @@ bool conflicts_find_user(struct store *store, const char *vm, const char *networ
 
 		for (size_t k = 0; k < unpack_count(nics) && strcmp(names[i], vm) != 0; k++)
 			taken |= definition_has_text(unpack_at(nics, k), key, value) &&
-				 (is_global || definition_has_text(unpack_at(nics, k), "network", network));
+				 (!network || definition_has_text(unpack_at(nics, k), "network", network));
 		memcpy(ret, names[i], NAME_BYTES_MAX);
 		unpack_free(&u);
 		buf_free(&stored);

@@ -8,8 +8,8 @@
 /* Returns whether @network is a managed network. Sets @ret_is_outside if it is, and @address lies outside its
  * subnet. */
 bool conflicts_is_managed(struct store *store, const char *network, const char *address, bool *ret_is_outside);
-/* Returns whether a VM other than @vm has a NIC whose field @key is @value, and writes that VM's name to @ret. From
- * FEATURE_ROUTER_VMS, a non-NULL @network limits the search to NICs in that network. */
+/* Returns whether a VM other than @vm has a NIC whose field @key is @value, and writes that VM's name to @ret. A
+ * non-NULL @network limits the search to NICs in that network. */
 bool conflicts_find_user(struct store *store, const char *vm, const char *network, const char *key, const char *value,
 			 char ret[NAME_BYTES_MAX]);
 

@@ -244,7 +244,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	hardware = pack_stored_vm(config->store, vm, &p);
 	pack_disks(config, disks, n_disks, &p);
 	pack_end(&p);
-	hardware_pack_version(store_level(config->store), hardware, &p);
+	hardware_pack_version(hardware, &p);
 	pack_end(&p);
 }
 

@@ -156,16 +156,13 @@ static void restore_disk(const struct msgpack_object *disks, size_t i, const str
 			" name serial disk_name replicas image volume nodes encrypted backup protect labels "
 			"active-size small-sectors ",
 			p);
-	if (changes->level >= FEATURE_ACTIVE_SIZE) {
-		definition_copy_key(disk, "active-size", p);
-		definition_copy_key(disk, "small-sectors", p);
-	}
+	definition_copy_key(disk, "active-size", p);
+	definition_copy_key(disk, "small-sectors", p);
 	if (!changes->drill) {
 		definition_copy_key(disk, "protect", p);
 		definition_copy_key(disk, "labels", p);
 	}
-	if (changes->level >= FEATURE_SKIPPED_DISKS)
-		definition_copy_key(disk, "backup", p);
+	definition_copy_key(disk, "backup", p);
 	definition_copy_key(unpack_at(unpack_key(changes->own, "disks"), i), "nodes", p);
 	if (changes->encryption == BACKUP_ENCRYPT || (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
 		pack_kv_bool(p, "encrypted", true);

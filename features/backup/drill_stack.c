@@ -92,8 +92,7 @@ static int find_members_cb(struct task *t, void *arg)
 	struct stack_drill *r = arg;
 	size_t n;
 
-	if (store_level(config->store) < FEATURE_STACK_RECOVERY || !subject ||
-	    strcmp(subject->spec.uuid, t->spec.source.key.uuid) != 0 ||
+	if (!subject || strcmp(subject->spec.uuid, t->spec.source.key.uuid) != 0 ||
 	    store_restoring(config->store, t->job.id, rows) > 0 ||
 	    !read_label(config->store, "vm", subject->spec.name, STACK_LABEL, r->stack) ||
 	    !store_project_of(config->store, "vm", subject->spec.name, r->project))
@@ -326,7 +325,7 @@ void drills_tidy(struct backups *b, struct buf *ret)
 	size_t n;
 	const struct store_vm *vms = node_vms(b->config.node, &n);
 
-	if (store_level(store) < FEATURE_STACK_RECOVERY || b->drills_tidy_at == store_changes(store))
+	if (b->drills_tidy_at == store_changes(store))
 		return;
 	for (size_t i = 0; i < n; i++)
 		if (is_left_over(store, "vm", vms[i].spec.name))

@@ -18,21 +18,16 @@ bool hardware_is_cluster_specific(const struct field *f)
 	return f->type == FIELD_NAMES && f->refers_to;
 }
 
-/* A release refuses a version that is too high for it, so each new version goes under a key that earlier releases
- * ignore. */
-void hardware_pack_version(uint32_t level, uint64_t version, struct pack *p)
+/* The format has two keys: `hardware` holds at most version 4, and `later_hardware` any version. */
+void hardware_pack_version(uint64_t version, struct pack *p)
 {
-	if (level >= FEATURE_HARDWARE_4)
-		pack_kv_u64(p, "hardware", version > VM_HARDWARE_GENERATION ? VM_HARDWARE_GENERATION : version);
-	if (level >= FEATURE_HARDWARE_5)
-		pack_kv_u64(p, "later_hardware", version);
+	pack_kv_u64(p, "hardware", version > VM_HARDWARE_GENERATION ? VM_HARDWARE_GENERATION : version);
+	pack_kv_u64(p, "later_hardware", version);
 }
 
-uint32_t hardware_writer_level(const struct msgpack_object *definition)
+bool hardware_predates_version_5(const struct msgpack_object *definition)
 {
-	bool is_earlier = unpack_key(definition, "vm") && !unpack_key(definition, "later_hardware");
-
-	return is_earlier ? FEATURE_HARDWARE_5 - 1 : UINT32_MAX;
+	return unpack_key(definition, "vm") && !unpack_key(definition, "later_hardware");
 }
 
 /* A point from an older cluster lacks the hardware settings that the older cluster did not support. A standby then
@@ -45,10 +40,6 @@ void hardware_restore_version(const struct msgpack_object *definition, const str
 	bool by_mac = false;
 
 	(void)unpack_u64(unpack_key(vm, "hardware"), &version);
-	if (changes->level < FEATURE_HARDWARE_4) {
-		pack_kv_u64(p, "hardware", version);
-		return;
-	}
 	if (!unpack_u64(unpack_key(definition, "hardware"), &real)) {
 		known = changes->own;
 		(void)unpack_u64(unpack_key(known, "hardware"), &real);
@@ -56,8 +47,8 @@ void hardware_restore_version(const struct msgpack_object *definition, const str
 	if (!unpack_u64(unpack_key(definition, "later_hardware"), &real) && real == VM_HARDWARE_GENERATION &&
 	    unpack_u64(unpack_key(changes->own, "hardware"), &own) && own > real)
 		real = own;
-	if (real > vm_hardware_latest(changes->level))
-		real = vm_hardware_latest(changes->level);
+	if (real > VM_HARDWARE_LATEST) /* a newer release has written the point */
+		real = VM_HARDWARE_LATEST;
 	if (version == VM_HARDWARE_ONE_SOCKET && real > version)
 		version = real;
 	pack_kv_u64(p, "hardware", version);

@@ -295,7 +295,6 @@ struct definition_changes {
 	const char *drill;     /* in a stack's drill, the value of DRILL_JOB_LABEL; otherwise NULL */
 	bool drops_privileges; /* remove trunk, any-mac, forwards and extra-addresses from the NICs */
 	size_t nodes;          /* the number of nodes that can hold a replica */
-	uint32_t level;        /* the cluster feature level */
 	enum backup_encryption encryption;
 	/* The images, devices, nodes and zones to use in this cluster: the result of hardware_find(), or the spec of a
 	 * standby VM. */
@@ -315,11 +314,10 @@ struct definition_changes {
 
 /* [any] Returns whether the VM field @f lists objects, such as images or devices, that another cluster may lack. */
 bool hardware_is_cluster_specific(const struct field *f);
-/* [any] Packs the VM's real hardware @version into a point's definition, under the keys that a cluster at feature level
- * @level writes. */
-void hardware_pack_version(uint32_t level, uint64_t version, struct pack *p);
-/* [any] Returns the highest cluster feature level whose disk fields the writer of @definition may have known. */
-uint32_t hardware_writer_level(const struct msgpack_object *definition);
+/* [any] Packs the VM's real hardware @version into a point's definition. */
+void hardware_pack_version(uint64_t version, struct pack *p);
+/* [any] Returns whether @definition is that of a VM, in the format from before hardware version 5. */
+bool hardware_predates_version_5(const struct msgpack_object *definition);
 /* [any] Packs the restored VM's hardware version, `nested` and `dhcp-by-mac`. A copy always gets a DHCP identity of its
  * own. */
 void hardware_restore_version(const struct msgpack_object *definition, const struct definition_changes *changes,

@@ -147,8 +147,7 @@ static bool wants_lookup(const struct operation *op)
 {
 	const struct task *t = op->task;
 
-	return store_level(t->backups->config.store) >= FEATURE_LOOKUP_FILES &&
-	       !store_target_is_builtin(t->spec.source.key.target) &&
+	return !store_target_is_builtin(t->spec.source.key.target) &&
 	       (op->request.operation != REPOSITORY_SHOW || t->spec.instant);
 }
 
@@ -176,7 +175,7 @@ static int prepare_cb(struct task *t, void *arg)
 		op->request.keep = (struct repository_keep){0};
 	if (op->request.operation == REPOSITORY_COLLECT)
 		op->request.deltas_before = senders_first_chain(t->backups, source);
-	op->request.wants_digests = store_level(config->store) >= FEATURE_SHADOW_DIGESTS;
+	op->request.wants_digests = true;
 	op->request.wants_lookup = wants_lookup(op);
 	op->request.shares_link = sites_must_share_link(t);
 	if (source->cluster[0] && strcmp(source->cluster, config->cluster) != 0)

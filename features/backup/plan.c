@@ -215,7 +215,6 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 	if (plan->changes == store_changes(store))
 		return;
 	plan->changes = store_changes(store);
-	plan->has_local_retention = store_level(store) >= FEATURE_LOCAL_RETENTION;
 	if ((plan->n_policies > 0 || store_resource_names(store, BACKUP_POLICY_KIND, "", first, 1) > 0) &&
 	    update_stamp(&plan->policies_stamp, store_policies_stamp(store))) {
 		load_policies(plan, store);
@@ -387,8 +386,6 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		rules.freeze |= policy->freeze;
 		add_drill(&rules.drill, &policy->drill);
 	}
-	if (!plan->has_local_retention)
-		rules.zone = NULL;
 	if (keeps_all || rules.lacks_zone)
 		rules.keep = (struct backup_keep){0};
 	return rules;

@@ -28,7 +28,6 @@ struct backup_plan {
 	usec_t changed;        /* when this node last saw the duties change, in cluster time */
 	usec_t configured;     /* when it last saw the cluster's configuration change */
 	usec_t isolated;       /* when it last saw isolations change; with a recovery plan, equal to @configured */
-	bool has_local_retention;
 
 	uint64_t changes; /* store_changes() at the last refresh; private, like the stamps */
 	struct store_stamp policies_stamp, configuration_stamp, isolations_stamp, rows_stamp;

@@ -171,8 +171,7 @@ static int ask_node(struct task *t, const char *node, const char *token)
 			    &result);
 }
 
-/* Asks every other host that is up to probe the target, and to find the file with @token there. A host whose release
- * lacks that method is removed from hosts->up, and so counts as untested. */
+/* Asks every other host that is up to probe the target, and to find the file with @token there. */
 static int ask_others(struct task *t, struct hosts *hosts, const char *token)
 {
 	for (const struct store_node *host = hosts->v; host < hosts->v + hosts->n; host++) {
@@ -180,9 +179,7 @@ static int ask_others(struct task *t, struct hosts *hosts, const char *token)
 		int rc = is_asked ? ask_node(t, host->name, token) : 0;
 
 		hosts->has_newcomer |= rc == PROTO_E_NOT_FOUND;
-		if (rc == PROTO_E_UNKNOWN_METHOD)
-			hosts->up &= ~node_set_of(host->node);
-		else if (rc < 0)
+		if (rc < 0)
 			return err_wrap(&t->error, PROTO_E_CONFLICT, "node %s", host->name);
 	}
 	return 0;

@@ -146,27 +146,24 @@ int repository_verify(struct task *t)
 	return rc;
 }
 
-/* Chooses the slice of the data at which a scheduled verification begins. If the cluster's feature level records
- * verified slices, that is the next slice in turn, and the result is CALL_YES. Otherwise it is a random slice. */
+/* Chooses the slice of the data at which a scheduled verification begins: the next one in turn. */
 static int first_slice_cb(struct task *t, void *arg)
 {
-	struct store *store = t->backups->config.store;
 	struct command_backup_slices *slices = arg;
-	bool is_recorded = store_level(store) >= FEATURE_VERIFIED_AGE;
 
-	slices->first =
-		is_recorded ? store_next_slice(store, &slices->key) : (uint32_t)(random_u64() % VERIFIED_SLICES);
-	return is_recorded ? CALL_YES : 0;
+	slices->first = store_next_slice(t->backups->config.store, &slices->key);
+	return 0;
 }
 
 /* Verifies the share of the data that the policies ask for, and records which slices were read. */
 static int verify_sample(struct task *t)
 {
 	struct command_backup_slices slices = {.key = t->spec.source.key};
-	int level = task_call(t, first_slice_cb, &slices);
-	int rc = level < 0 ? level : verify(t, t->rules.verify_percent, t->rules.bandwidth, &slices);
+	int rc = task_call(t, first_slice_cb, &slices);
 
-	if (rc == 0 && level == CALL_YES && task_commit_one(t, &command_backup_slices_type, &slices) < 0)
+	if (rc == 0)
+		rc = verify(t, t->rules.verify_percent, t->rules.bandwidth, &slices);
+	if (rc == 0 && task_commit_one(t, &command_backup_slices_type, &slices) < 0)
 		log_debug("vm %s: verified slices not recorded, ignoring: %s", t->spec.source.vm, t->error.text);
 	return rc;
 }

@@ -20,7 +20,6 @@
 /* The job's progress and the cluster's capabilities, as the store has them at the start of an attempt. */
 struct situation {
 	bool has_begun, is_handed_over, can_encrypt;
-	uint32_t level;
 	size_t nodes;
 };
 
@@ -34,7 +33,6 @@ static int read_situation_cb(struct task *t, void *arg)
 	*ret = (struct situation){.has_begun = store_restoring(store, t->job.id, rows) > 0};
 	ret->is_handed_over = t->spec.instant && ret->has_begun && !rows[0].is_new;
 	ret->nodes = store_hosts(store, nodes, NODES_MAX);
-	ret->level = store_level(store);
 	ret->can_encrypt = store_encryption_is_active(store);
 	return 0;
 }
@@ -415,7 +413,6 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 		return instant_fetch(t);
 	if (rc == 0 && !situation.has_begun) {
 		all.nodes = situation.nodes;
-		all.level = situation.level;
 		all.encryption = t->spec.encryption;
 		rc = create_vm(t, &all, situation.can_encrypt);
 		if (rc == 0 && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0)
@@ -474,7 +471,7 @@ static int check_replicas_cb(struct task *t, void *arg)
 	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
 	bool *has_all = arg;
 
-	*has_all = store_level(config->store) >= FEATURE_LOST_SECTORS;
+	*has_all = true;
 	for (size_t i = 0; i < n; i++) {
 		*has_all &= !disks[i].findings.damage.undecided;
 		for (const struct store_replica *r = disks[i].members; r < disks[i].members + disks[i].n_members; r++)

@@ -432,7 +432,7 @@ void backups_step(struct backups *b)
 		job_gate_serve(b->gate);
 		reap(b);
 	}
-	if (now < b->next_step || store_level(config->store) < FEATURE_BACKUP)
+	if (now < b->next_step)
 		return;
 	b->next_step = now + STEP_EVERY;
 	backup_plan_refresh(&b->plan, config->store, config->node);

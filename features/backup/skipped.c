@@ -70,8 +70,7 @@ uint32_t skipped_by_snapshots(struct store *store, const struct node *node, cons
 	for (size_t i = 1; i < n && i < VM_DISKS_MAX; i++)
 		if (disks[i].pool[0] && disks[i].disk != VM_FIRMWARE_DISK && skipped_volume(store, &disks[i]))
 			set |= 1U << i;
-	return set && store_level(store) >= FEATURE_POOL_SNAPSHOTS && !store_is_isolated(store, vm->spec.name) ? set
-													       : 0;
+	return set && !store_is_isolated(store, vm->spec.name) ? set : 0;
 }
 
 /* Returns whether the mark @tokens of a point name the volume @v, which means that the point has its data. */

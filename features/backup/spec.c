@@ -40,28 +40,6 @@ static const struct message_field fields[] = {
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Older nodes reject a spec with fields that they do not know. Of the last eleven fields, those after the last used
- * field are therefore left out. */
-void backup_job_encode(const struct backup_job *job, struct buf *ret)
-{
-	struct message_type type = backup_job_type;
-	const bool is_used[] = {job->encryption != BACKUP_AS_SOURCE,
-				job->with_access,
-				job->ignores_policies,
-				job->configuration[0] != '\0',
-				job->configuration_target[0] != '\0',
-				job->source.directory[0] != '\0',
-				job->definitions[0] != '\0',
-				job->disks[0] != '\0',
-				job->stack[0] != '\0',
-				job->drill[0] != '\0',
-				job->instant != BACKUP_NOT_INSTANT};
-
-	for (size_t i = ARRAY_LEN(is_used); i > 0 && !is_used[i - 1]; i--)
-		type.n_fields--;
-	message_encode(&type, job, ret);
-}
-
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret)
 {
 	struct buf spec = {0};
@@ -126,8 +104,8 @@ void backup_source_resolve(struct store *store, const char *cluster, struct back
 	struct backup_source recorded;
 	struct store_repository row;
 
-	if (store_level(store) < FEATURE_RENAME || strcmp(source->cluster, cluster) != 0 ||
-	    store_target_is_builtin(source->key.target) || !store_repository(store, &source->key, &row))
+	if (strcmp(source->cluster, cluster) != 0 || store_target_is_builtin(source->key.target) ||
+	    !store_repository(store, &source->key, &row))
 		return;
 	recorded = backup_source_of(store, cluster, &row);
 	backup_source_adopt(source, &recorded);
@@ -173,7 +151,7 @@ void backup_job_create(const char *id, const char *kind, const struct backup_job
 	text_fit(create.object, sizeof create.object, is_copy ? job->name : job->source.vm);
 	(void)snprintf(create.summary, sizeof create.summary, "%.63s%s%.12s on target %.63s", job->source.vm,
 		       job->point[0] ? "@" : "", job->point, job->source.key.target);
-	backup_job_encode(job, &spec);
+	message_encode(&backup_job_type, job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);
 	buf_free(&spec);

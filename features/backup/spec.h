@@ -57,21 +57,19 @@ struct backup_job {
 	bool with_access; /* a rebuild also restores the objects that grant access */
 	bool ignores_policies;
 	/* For a restore within a rebuild: the configuration's point and its target. That point records whether the VM
-	 * is protected and isolated (FEATURE_EVIDENCE). */
+	 * is protected and isolated. */
 	char configuration[DIGEST_BYTES_MAX], configuration_target[NAME_BYTES_MAX];
 	/* For a restore within a rebuild: the configuration's point whose definition of the VM replaces the definition
-	 * in @point (FEATURE_SITE_NOTES). @disks then has one character for each disk of the new definition: DISK_FIRST
-	 * plus the disk's position in @point, DISK_RESTORED or DISK_BLANK. */
+	 * in @point. @disks then has one character for each disk of the new definition: DISK_FIRST plus the disk's
+	 * position in @point, DISK_RESTORED or DISK_BLANK. */
 	char definitions[DIGEST_BYTES_MAX], disks[VM_DISKS_MAX + 1];
 	/* @stack is the only stack that a rebuild restores. @drill is JOB.ATTEMPT of the stack's drill for which a
-	 * restore creates a copy. Both need FEATURE_STACK_RECOVERY. */
+	 * restore creates a copy. */
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
-	enum backup_instant instant; /* needs FEATURE_INSTANT_RESTORE */
+	enum backup_instant instant;
 };
 
-extern const struct message_type backup_job_type; /* only for decoding; encode with backup_job_encode() */
-/* Appends the encoded @job to @ret. */
-void backup_job_encode(const struct backup_job *job, struct buf *ret);
+extern const struct message_type backup_job_type;
 /* [loop] Reads the parameters of the job @id. Returns false if they are gone, or if a newer release has written
  * them. */
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);

@@ -91,8 +91,6 @@ struct backup_source subject_of_volume(struct store *store, const struct store_v
 	site_volume_uuid(store, v, source.key.uuid);
 	if (prefix + strlen(v->name) < sizeof source.vm)
 		return source;
-	if (store_level(store) < FEATURE_LONG_EXPORTS)
-		memcpy(source.vm + prefix, v->name, sizeof source.vm - 1 - prefix);
 	n = store_resource_names(store, BACKUP_TARGET_KIND, "", targets, ARRAY_LEN(targets));
 	for (size_t i = 0; i < n; i++) {
 		struct repository_key key = repository_key(targets[i], source.key.uuid);

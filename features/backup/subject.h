@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A subject is what a repository holds backups of: a VM or, from FEATURE_SITE_BACKUP, a volume without a VM, an image
- * or the cluster's configuration.
+ * A subject is what a repository holds backups of: a VM, a volume without a VM, an image or the cluster's
+ * configuration.
  *
  * The other subjects use the same `vm` and `uuid` fields as a VM. Their names, such as "volume:data", contain a colon,
  * which no VM's name does. Their IDs begin with a tag, such as "vol-", which no UUID does. A long name is shortened and

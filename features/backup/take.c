@@ -104,15 +104,12 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	senders_place_point(t, &c->place.delta);
 }
 
-/* Finds the disks that this backup leaves out. The snapshot before a failover test includes every disk. A handover's
- * backup also does until the cluster has FEATURE_SITE_NOTES: an earlier release would lose the skipped disks (S11). */
+/* Finds the disks that this backup leaves out. The snapshot before a failover test includes every disk (S11). */
 static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
 {
 	const struct backups_config *config = &t->backups->config;
 	bool is_builtin = store_target_is_builtin(t->spec.source.key.target);
-	uint32_t among = sites_manage(t) && (is_builtin || store_level(config->store) < FEATURE_SITE_NOTES)
-				 ? 0
-				 : ~t->needed_disks;
+	uint32_t among = sites_manage(t) && is_builtin ? 0 : ~t->needed_disks;
 
 	if (is_builtin)
 		among &= skipped_by_snapshots(config->store, config->node, vm);

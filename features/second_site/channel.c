@@ -47,14 +47,13 @@ static usec_t period_of(const struct site_plans *plans, const char *target, cons
 	return shortest < HEARTBEAT_PERIOD_MAX ? shortest : HEARTBEAT_PERIOD_MAX;
 }
 
-/* Returns the revision of @target, or 0 if this node must run no channels for it: the node is not the leader, the
- * cluster feature level is too low, or the target is gone. */
+/* Returns the revision of @target, or 0 if this node must run no channels for it: the node is not the leader, or the
+ * target is gone. */
 static uint64_t revision_of(const struct backups *b, const char *target)
 {
 	struct store_resource row;
 
-	return node_leads(b->config.node) && store_level(b->config.store) >= FEATURE_HEARTBEATS &&
-			       store_resource(b->config.store, BACKUP_TARGET_KIND, target, &row)
+	return node_leads(b->config.node) && store_resource(b->config.store, BACKUP_TARGET_KIND, target, &row)
 		       ? row.revision
 		       : 0;
 }

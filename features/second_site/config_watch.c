@@ -15,6 +15,9 @@
 #define BACKUP_WAIT      (120 * USEC_PER_SEC)
 #define SLEEP_STEP       (50 * USEC_PER_MS)
 
+/* The lowest `level` in a stored configuration that has the definition and the references of every VM. */
+constexpr uint64_t FORMAT_WITH_DEFINITIONS = 20;
+
 /* The task that watches the other site's configuration for one plan. */
 struct config_watch {
 	struct task task; /* task.job.object names the plan */
@@ -43,17 +46,10 @@ bool site_has_other_peer(struct store *store, const char *plan, const char *peer
 	return differs;
 }
 
-static int has_notes_cb(struct task *t, void *)
-{
-	return store_level(t->backups->config.store) >= FEATURE_SITE_NOTES ? CALL_YES : 0;
-}
-
 int site_commit_found(struct task *t, task_function find, void *arg)
 {
-	int rc = task_call(t, has_notes_cb, NULL);
+	int rc = task_call(t, find, arg);
 
-	if (rc == CALL_YES)
-		rc = task_call(t, find, arg);
 	if (rc == 0 && t->effect.len > 0)
 		rc = task_commit(t, &t->effect);
 	buf_free(&t->effect);
@@ -148,7 +144,7 @@ static int record_run_cb(struct task *t, void *arg)
 }
 
 /* Reads the configuration backup @point, and updates the plan's selected members and copied objects from it. A
- * configuration written before FEATURE_SITE_NOTES is ignored. */
+ * configuration without the definitions of its VMs is ignored. */
 static int read_configuration(struct config_watch *c, const struct repository_point *point, struct object_sync *carry)
 {
 	struct rebuild *r = &carry->rebuild;
@@ -161,7 +157,7 @@ static int read_configuration(struct config_watch *c, const struct repository_po
 	if (rc < 0)
 		return rc;
 	(void)unpack_u64(unpack_key(r->configuration.definition.root, "level"), &level);
-	if (level < FEATURE_SITE_NOTES)
+	if (level < FORMAT_WITH_DEFINITIONS)
 		return 0;
 	if (recovery_plan_has_selector(&c->plan))
 		rc = site_commit_found(&c->task, selection_follow_peer_cb, carry);
@@ -251,15 +247,10 @@ static struct config_watch *find_watcher(const struct backups *b, const char *pl
 	return NULL;
 }
 
-static bool may_run(const struct backups *b)
-{
-	return node_leads(b->config.node) && store_level(b->config.store) >= FEATURE_SITE_NOTES;
-}
-
 void config_watch_step(struct backups *b)
 {
 	char plans[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
-	size_t n = b->sites && may_run(b)
+	size_t n = b->sites && node_leads(b->config.node)
 			   ? store_resource_names(b->config.store, SITE_PLAN_KIND, "", plans, ARRAY_LEN(plans))
 			   : 0;
 	struct store_resource row;
@@ -292,10 +283,9 @@ static int await_cb(struct task *t, void *arg)
 
 	if (t->control.cancel)
 		return task_cancelled(t);
-	if (store_level(t->backups->config.store) < FEATURE_SITE_NOTES ||
-	    !store_spec(t->backups->config.store, SITE_PLAN_KIND, t->job.object, NULL))
+	if (!store_spec(t->backups->config.store, SITE_PLAN_KIND, t->job.object, NULL))
 		return 0;
-	if (!may_run(t->backups))
+	if (!node_leads(t->backups->config.node))
 		return -EREMOTE;
 	if (!c)
 		return CALL_AGAIN;
@@ -355,8 +345,7 @@ static int await_backup_cb(struct task *t, void *arg)
 
 	if (t->control.cancel)
 		return task_cancelled(t);
-	if (store_level(t->backups->config.store) < FEATURE_SITE_NOTES || !backup_plan_duty(plan, &p->key) ||
-	    row->newest >= plan->configured || row->newest >= p->began)
+	if (!backup_plan_duty(plan, &p->key) || row->newest >= plan->configured || row->newest >= p->began)
 		return 0;
 	if (row->failures == 0 && backup_age(p->began, clock_cluster()) < BACKUP_WAIT)
 		return CALL_AGAIN;

@@ -43,8 +43,6 @@ static int load_local_cb(struct task *t, void *arg)
 	const struct store_volume *disks = site_disks(config->store, config->node, t->job.object, &ret->n_disks);
 
 	ret->nodes = store_hosts(config->store, nodes, NODES_MAX);
-	ret->level = store_level(config->store);
-	ret->has_notes = store_level(config->store) >= FEATURE_SITE_NOTES;
 	consult_configuration(config->store, ret);
 	ret->can_encrypt = store_encryption_is_active(config->store);
 	for (size_t i = 0; i < ret->n_disks; i++)
@@ -62,7 +60,7 @@ static int choose_cb(struct task *t, void *arg)
 {
 	struct local *local = arg;
 
-	if (local->has_notes && !site_is_volume(t->job.object) && !store_target_is_builtin(t->spec.source.key.target))
+	if (!site_is_volume(t->job.object) && !store_target_is_builtin(t->spec.source.key.target))
 		peer_state_note_point(local->pass, &local->commands);
 	nics_choose(local);
 	return disks_choose(local);
@@ -165,7 +163,6 @@ static int pack_document(struct standby_sync *pass, struct local *local, struct 
 	const struct definition_changes changes = {.name = "",
 						   .network = "",
 						   .nodes = local->nodes,
-						   .level = local->level,
 						   .own = local->spec.root,
 						   .encryption =
 							   local->can_encrypt ? BACKUP_AS_SOURCE : BACKUP_DECRYPT};

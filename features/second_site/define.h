@@ -14,8 +14,7 @@ struct local {
 	bool is_test;
 	bool is_update; /* the disks are about to be overwritten */
 	size_t nodes, n_disks;
-	uint32_t level;
-	bool can_encrypt, has_notes;
+	bool can_encrypt;
 	bool was_active;              /* the VM has been active here, so it may have local settings */
 	bool is_outdated;             /* the other site's configuration is newer than the backup */
 	char project[NAME_BYTES_MAX]; /* the VM's project at the other site; "": keep the local one */

@@ -21,8 +21,7 @@ static struct store *store_of(const struct local *local)
 
 bool disks_is_own(struct store *store, const struct site_vm *row, const struct store_volume *v)
 {
-	return row->snapshot[0] && !site_is_volume(row->vm) && v->disk != VM_FIRMWARE_DISK &&
-	       store_level(store) >= FEATURE_SITE_NOTES && skipped_volume(store, v);
+	return row->snapshot[0] && !site_is_volume(row->vm) && v->disk != VM_FIRMWARE_DISK && skipped_volume(store, v);
 }
 
 /* ---- finding the volume for a disk ---- */
@@ -224,9 +223,9 @@ static int choose_volume(struct local *local, const struct msgpack_object *disk,
 	if (!unpack_str(unpack_key(disk, "volume"), name, sizeof name))
 		name_own_volume(local, disk, name);
 	v = find_disk(local, disk, name, i);
-	if (v && (!local->is_update || !local->has_notes || fits(local, v, disk)))
+	if (v && (!local->is_update || fits(local, v, disk)))
 		*chosen = *v;
-	else if (!local->has_notes || !store_volume(store_of(local), name, &holder))
+	else if (!store_volume(store_of(local), name, &holder))
 		return 0;
 	else if (is_leftover(local, &holder) && may_reuse(local, &holder, disk))
 		*chosen = holder;
@@ -267,7 +266,7 @@ int disks_choose(struct local *local)
 	}
 	for (size_t i = 0; rc == 0 && i < unpack_count(disks); i++)
 		rc = choose_volume(local, unpack_at(disks, i), i);
-	for (size_t i = 0; local->has_notes && i < local->n_disks; i++)
+	for (size_t i = 0; i < local->n_disks; i++)
 		note_if_left(local, &local->disks[i]);
 	return rc;
 }
@@ -307,6 +306,25 @@ static bool is_new_plain_disk(const struct local *local, const struct store_volu
 	return !v && local->can_encrypt && !encrypted_disk(disk);
 }
 
+/* Packs nil for each field that @disk lacks, so that no old value stays. The format from before hardware version 5
+ * cannot state `active-size` or `small-sectors`, so the standby keeps its own values of those. */
+static void reset_missing(const struct local *local, const struct kind *kind, const struct msgpack_object *disk,
+			  struct pack *p)
+{
+	bool is_early = hardware_predates_version_5(local->pass->point.definition.root);
+	struct buf resets = {0};
+	struct pack all = {.out = &resets};
+	struct unpack u;
+
+	pack_map(&all);
+	note_reset_missing(kind, disk, &all);
+	pack_end(&all);
+	CHECK(unpack_open(&u, resets.data, resets.len) == 0);
+	definition_copy(u.root, is_early ? " active-size small-sectors " : "", p);
+	unpack_free(&u);
+	buf_free(&resets);
+}
+
 /* Packs the fields of the disk number @i. An existing volume keeps its replicas and its encryption, and never
  * shrinks. */
 static void pack_volume(const struct local *local, size_t i, const struct msgpack_object *disk, const struct kind *kind,
@@ -323,7 +341,7 @@ static void pack_volume(const struct local *local, size_t i, const struct msgpac
 	else if (v)
 		pack_kv_u64(p, "size", v->grow_to ? v->grow_to : v->size);
 	if (!(local->bits.own_disks >> i & 1) || !is_backed_up(disk))
-		note_reset_known(kind, disk, hardware_writer_level(local->pass->point.definition.root), p);
+		reset_missing(local, kind, disk, p);
 	if (!v && !unpack_key(disk, "replicas")) /* this site has fewer nodes than the disk had replicas */
 		pack_kv_u64(p, "replicas", local->nodes);
 }

@@ -167,11 +167,10 @@ void failover_preview_list(const struct backups *b, const struct recovery_plan_s
 		       plan->target);
 	if (n_active == plan->n_vms)
 		return;
-	if (store_site_note(store, SITE_PLAN_KIND, plan->name, &note) ? !note.time && !note.problem[0]
-								      : store_level(store) < FEATURE_SITE_NOTES)
+	if (store_site_note(store, SITE_PLAN_KIND, plan->name, &note) && !note.time && !note.problem[0])
 		remark(&w, SITE_PLAN_KIND, plan->name,
 		       "carries no networks, secrets, load balancers or sets; that needs include: [configuration] in "
-		       "the other site's backup policy, and release 0.10 at both");
+		       "the other site's backup policy");
 	else if (note.time && newest > note.time + STALE_AFTER)
 		remark(&w, SITE_PLAN_KIND, plan->name,
 		       "has a configuration that is days older than its VMs; check the other site's backup policy");

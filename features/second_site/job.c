@@ -35,7 +35,6 @@ static int reload_member_cb(struct task *t, void *arg)
 	m->is_running =
 		strcmp(state, "running") == 0 || (vm && !m->is_wanted && strcmp(vm->reason, REASON_COMPLETED) == 0);
 	move_classify(m);
-	m->has_notes = store_level(config->store) >= FEATURE_SITE_NOTES;
 	m->fate = peer_state_start_blockers(config->store, &m->view.row, &t->spec);
 	m->leads = node_leads(config->node);
 	site_find_stall(config->store, config->node, &m->view, &m->stall);
@@ -293,7 +292,7 @@ static int decide_leave(struct move *m, struct command_site_put *put, struct buf
 	(void)snprintf(row->snapshot, sizeof row->snapshot, "handover-%llu-%llu", (unsigned long long)row->term,
 		       (unsigned long long)(row->since / USEC_PER_SEC));
 	text_fit(note.subject, sizeof note.subject, row->uuid);
-	if (m->has_notes && !site_is_volume(m->vm))
+	if (!site_is_volume(m->vm))
 		site_note_put(&note, ret);
 	if (m->is_wanted)
 		append_run_command(m, false, false, ret);

@@ -58,7 +58,7 @@ int move_load_plan(struct task *t, struct move *m)
 		rc = err_set(&t->error, -EINVAL, "the recovery plan selects no VM (kedge site vms)");
 	else if (!m->vm)
 		m->plan = *plan;
-	if (rc == 0 && !m->vm && store_level(store) >= FEATURE_STACK_RECOVERY)
+	if (rc == 0 && !m->vm)
 		sort_members(store, &m->plan);
 	site_plans_free(&plans);
 	return rc;
@@ -70,8 +70,7 @@ void move_classify(struct move *m)
 	struct buf stored = {0};
 	struct unpack u = {0};
 
-	m->is_container = store_level(store) >= FEATURE_STACK_RECOVERY &&
-			  unpack_key(definition_open_spec(store, "vm", m->vm, &stored, &u), "container");
+	m->is_container = unpack_key(definition_open_spec(store, "vm", m->vm, &stored, &u), "container") != nullptr;
 	unpack_free(&u);
 	buf_free(&stored);
 }
@@ -100,8 +99,7 @@ static int warn_of_removed_nic_cb(struct task *t, void *arg)
 	const struct move *m = arg;
 	char network[NAME_BYTES_MAX];
 
-	if (store_level(t->backups->config.store) >= FEATURE_STACK_RECOVERY && !t->warning[0] &&
-	    nics_find_removed_in_test(t->backups->config.store, &m->plan, m->vm, network))
+	if (!t->warning[0] && nics_find_removed_in_test(t->backups->config.store, &m->plan, m->vm, network))
 		task_warn(t, "VM '%s' " NICS_REMOVED_WARNING, m->vm, network);
 	return 0;
 }

@@ -16,9 +16,8 @@ struct move {
 	size_t member;
 	const char *vm; /* the current member's name; the fields from here to @reason describe that member */
 	struct site_view view;
-	bool is_wanted, is_running, leads, has_notes;
-	bool is_container; /* it is a container, and the cluster feature level allows its health check in a test */
-	uint64_t fate;     /* NOTE_* flags that keep the VM from being started (S14) */
+	bool is_wanted, is_running, leads, is_container;
+	uint64_t fate; /* NOTE_* flags that keep the VM from being started (S14) */
 	struct site_stall stall;
 	usec_t unhindered; /* the last boot time at which the member's sync pass was not stalled */
 	bool has_waited;   /* one stall has used up the timeout, so further stalled members fail immediately */

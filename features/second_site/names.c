@@ -112,8 +112,7 @@ static int find_unlisted_cb(struct task *t, void *arg)
 	struct renaming *r = arg;
 	const struct store_vm *vm = names_find_vm(config->node, r->uuid);
 
-	if (!vm || store_level(config->store) < FEATURE_SITE_NOTES ||
-	    store_site_role(config->store, vm->spec.name) != SITE_STANDBY)
+	if (!vm || store_site_role(config->store, vm->spec.name) != SITE_STANDBY)
 		return 0;
 	memcpy(r->from, vm->spec.name, sizeof r->from);
 	return store_site_plan_listing(config->store, "vms", r->from, plan) ? 0 : CALL_YES;

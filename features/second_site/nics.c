@@ -38,7 +38,7 @@ static bool is_private(struct store *store, const char *network)
 	struct resource_key *users;
 	bool has_active = false;
 
-	if (store_level(store) < FEATURE_STACK_RECOVERY || !is_managed_network(store, network))
+	if (!is_managed_network(store, network))
 		return false;
 	users = xcalloc(VMS_MAX, sizeof *users);
 	for (size_t i = 0, n = store_resource_users(store, "network", network, users, VMS_MAX); i < n; i++)
@@ -176,7 +176,7 @@ static bool must_give_up_address(struct store *store, struct local *local, const
 	if (!unpack_str(unpack_key(nic, key), value, sizeof value) ||
 	    !conflicts_find_user(store, p->row.vm, network, key, value, user))
 		return false;
-	if (!local->has_notes || !define_is_sibling(p, user, &row))
+	if (!define_is_sibling(p, user, &row))
 		return is_managed;
 	if (!p->at[0] && !row.is_own && store_site_note(store, NOTE_POINT, row.uuid, &note) &&
 	    note.time > p->newest.time)

@@ -31,8 +31,7 @@ bool config_watch_manages(const struct task *t);
 
 /* [loop] Returns true if @plan exists and its peer is not @peer. */
 bool site_has_other_peer(struct store *store, const char *plan, const char *peer);
-/* Calls @find on the loop, and commits the commands that it has appended to t->effect, if any. Does nothing below the
- * cluster feature level FEATURE_SITE_NOTES. */
+/* Calls @find on the loop, and commits the commands that it has appended to t->effect, if any. */
 [[nodiscard]] int site_commit_found(struct task *t, task_function find, void *arg);
 
 /* ---- object_sync.c ---- */

@@ -200,7 +200,7 @@ static void tidy_notes(struct backups *b, struct buf *ret)
 {
 	size_t n = 0;
 
-	if (clock_boottime() < b->next_tidy || store_level(b->config.store) < FEATURE_SITE_NOTES)
+	if (clock_boottime() < b->next_tidy)
 		return;
 	for (struct site_note note = {0}; n < TIDY_MAX && store_site_note_next(b->config.store, "", &note);)
 		if (is_obsolete(&b->config, &note)) {
@@ -218,7 +218,7 @@ static void select_members(struct backups *b, struct buf *ret)
 	struct sites *s = b->sites;
 	char job[NAME_BYTES_MAX];
 
-	if (!s || store_level(store) < FEATURE_STACK_RECOVERY || s->selected == store_changes(store))
+	if (!s || s->selected == store_changes(store))
 		return;
 	for (size_t i = 0; i < s->plans.n && ret->len == 0; i++)
 		if (!store_site_job(store, s->plans.v[i].name, job))

@@ -158,7 +158,7 @@ void selection_find_gaps(const struct backups_config *config, const struct site_
 	size_t n;
 	const struct store_vm *vms = node_vms(config->node, &n);
 
-	if (store_level(store) < FEATURE_STACK_RECOVERY || !store_resource(store, SITE_PLAN_KIND, plan->name, &defined))
+	if (!store_resource(store, SITE_PLAN_KIND, plan->name, &defined))
 		return;
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
 		const char *name = vm->spec.name;

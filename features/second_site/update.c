@@ -148,7 +148,7 @@ static void set_delta_position(struct standby_sync *p)
 
 	if (store_target_is_builtin(p->task->spec.source.key.target))
 		return;
-	if (p->plan.rpo) /* without an RPO, some nodes may be too old to support these fields */
+	if (p->plan.rpo) /* only a plan with an RPO follows deltas */
 		follow_read_place(p, &place);
 	p->row.deltas = (struct site_position){.chain = place.chain, .number = place.number};
 	memcpy(p->row.deltas.newest, place.newest, sizeof place.newest);

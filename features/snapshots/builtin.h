@@ -47,8 +47,6 @@ struct builtin_view {
 	struct store_repository row;
 	uint64_t disk_bytes; /* the total size of the VM's disks that a snapshot includes */
 	size_t n_nodes, wanted;
-	bool spares_absent; /* the cluster's level allows former copies (FEATURE_ABSENT_COPIES) */
-	bool reuses_former; /* every node builds a new copy from its former one (FEATURE_COPY_REUSE) */
 	struct builtin_node nodes[NODES_MAX];
 };
 
@@ -131,7 +129,7 @@ void builtin_scrub(struct task *t);
 
 /* ---- erase.c ---- */
 
-/* [loop] Notes whether this node is a member of a cluster whose level is too low for ownership labels (V70). Call this
+/* [loop] Notes whether this node is a member in a stored state from before ownership labels (V70). Call this
  * at startup, before the node catches up with the log. */
 void builtin_open(struct backups *b);
 /* Erases this node's obsolete copies, and schedules the replacement of its missing copies. This is the `run` function
@@ -143,8 +141,8 @@ void builtin_sweep(struct task *t);
 
 /* ---- shadows.c ---- */
 
-/* Returns true if the task's target, this node's file system and the cluster's level allow the next snapshot to consist
- * of reflinks (shadows, B18). */
+/* Returns true if the task's target and this node's file system allow the next snapshot to consist of reflinks
+ * (shadows, B18). */
 bool builtin_wants_shadows(struct task *t);
 /* Sets @ret to the list of "NODE:DIRECTORY" places in which the volume engines are to create the shadows of a new
  * snapshot. Sets @ret to "" if the snapshot cannot use shadows. */

@@ -167,7 +167,7 @@ static size_t count_absent(const struct placement *p)
 	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++)
 		n += (node->is_gone || node->is_failing || (!node->is_up && p->is_last_try)) &&
 		     !is_in_set(&p->set, node);
-	return p->view.spares_absent ? n : 0;
+	return n;
 }
 
 /* Returns true if the set is large enough. A new snapshot needs all wanted copies, less one per absent node. Tidying is
@@ -259,8 +259,8 @@ static int verify_set(struct task *t, const struct copy_set *set, bool accept_lo
  * up nothing: their copies become the only former ones, and repair the others when their nodes return (B25). */
 static bool only_keeps_absent(const struct placement *p, const struct copy_set *kept)
 {
-	bool ret = p->view.reuses_former && builtin_is_snapshot(p->task) && !p->task->builtin.is_tidying &&
-		   !p->has_doubt && kept->n == p->set.n && !builtin_is_suspect(&p->view);
+	bool ret = builtin_is_snapshot(p->task) && !p->task->builtin.is_tidying && !p->has_doubt &&
+		   kept->n == p->set.n && !builtin_is_suspect(&p->view);
 
 	for (size_t i = 0; i < kept->n; i++)
 		ret &= !kept->of[i].is_new;
@@ -293,7 +293,7 @@ static int verify_without(struct placement *p, const struct builtin_node *droppe
  * leaving, keep their copies only while there would be too few without them. */
 static int commit_set(struct placement *p)
 {
-	bool keeps = p->view.spares_absent && (p->has_absent || p->has_doubt);
+	bool keeps = p->has_absent || p->has_doubt;
 	struct command_snapshot_copies command = {.action = keeps ? (uint32_t)SNAPSHOT_SET_AND_KEEP
 								  : (uint32_t)SNAPSHOT_SET};
 	struct copy_set kept = {0};

@@ -185,8 +185,6 @@ static bool take_ownership(const struct task *t, const struct sweep *s)
 	rc = file_read(path, sizeof owner, &found, NULL);
 	is_own = rc == 0 && found.len == n && memcmp(found.data, owner, n) == 0;
 	buf_free(&found);
-	if (!s->own.cluster[0]) /* the cluster's level is too low for owners, as in a new cluster */
-		return rc == -ENOENT;
 	if (is_own)
 		return true;
 	for (size_t i = 0; i < s->n_found && !(t->backups->builtin.was_upgraded && rc == -ENOENT); i++)

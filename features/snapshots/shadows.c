@@ -10,12 +10,6 @@
 #include <string.h>
 #include <sys/vfs.h>
 
-/* [loop] Returns 0 if the cluster's feature level allows reflinks, and otherwise -ENOTSUP. */
-static int level_cb(struct task *t, void *)
-{
-	return store_level(t->backups->config.store) >= FEATURE_REFLINKS ? 0 : -ENOTSUP;
-}
-
 bool builtin_wants_shadows(struct task *t)
 {
 	char path[PATH_BYTES_MAX];
@@ -23,7 +17,7 @@ bool builtin_wants_shadows(struct task *t)
 
 	(void)snprintf(path, sizeof path, "%.900s/volumes", t->backups->config.dir);
 	return store_target_is_builtin(t->spec.source.key.target) && statfs(path, &fs) == 0 &&
-	       (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == BTRFS_SUPER_MAGIC) && task_call(t, level_cb, NULL) == 0;
+	       (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == BTRFS_SUPER_MAGIC);
 }
 
 /* Where the shadows of a repository are: "NODE:DIRECTORY" for each holder that is up, and the set of those nodes. */

@@ -316,7 +316,7 @@ static int check_holders_cb(struct task *t, void *)
 
 	builtin_load_view(t->backups, t->spec.source.key.uuid, &view);
 	summary = summarize_holders(t->backups, &view);
-	if (summary.may_reboot && (summary.has_spare || !view.spares_absent))
+	if (summary.may_reboot && summary.has_spare)
 		return err_set(&t->error, -EAGAIN,
 			       "a node that holds the snapshots is down; start it, or remove it if it is lost");
 	return 0;

@@ -67,8 +67,6 @@ void builtin_load_view(const struct backups *b, const char *uuid, struct builtin
 	(void)store_repository(config->store, &key, &ret->row);
 	ret->n_nodes = store_hosts(config->store, hosts, NODES_MAX);
 	ret->wanted = ret->disk_bytes = 0;
-	ret->spares_absent = store_level(config->store) >= FEATURE_ABSENT_COPIES;
-	ret->reuses_former = store_level(config->store) >= FEATURE_COPY_REUSE;
 	for (size_t i = 0; i < ret->n_nodes; i++) {
 		struct builtin_node *node = &ret->nodes[i];
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Defines the alert types of backups and recovery sites. After a change, run `unit_reference --write` to update the
  * reference manual. */
+#include "base/version.h"
 #include "features/backup/api/feature.h"
 
 /* clang-format off */
@@ -132,9 +133,10 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_SITE_UNCONFIRMED] = {
 		.code = "site-unconfirmed", .severity = ALERT_WARNING,
-		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or needs "
-			 "an upgrade.",
-		.remedy = "run `kedge site vms` at the other site; define the plan there, or finish its upgrade",
+		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or runs "
+			 "a release older than " RELEASE_LOWEST ".",
+		.remedy = "run `kedge site vms` at the other site; define the plan there, or install release "
+			  RELEASE_LOWEST " or later",
 		.resolved = "no longer lacks reports from the other site",
 	},
 	[ALERT_SITE_LAGGING] = {

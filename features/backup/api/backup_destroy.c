@@ -11,8 +11,8 @@
 #include <string.h>
 
 const struct param params_backup_destroy[] = {
-	{"name", PARAM_STRING, .help = "the deleted VM; required without repository", .level = FEATURE_BACKUP},
-	{"repository", PARAM_STRING, .help = "its repository, from backup.list", .level = FEATURE_BACKUP},
+	{"name", PARAM_STRING, .help = "the deleted VM; required without repository"},
+	{"repository", PARAM_STRING, .help = "its repository, from backup.list"},
 	{"target", PARAM_STRING, .help = "the backup target; required if several are possible"},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "forget the repository if it has vanished from the target"},
 	{0},
@@ -98,7 +98,6 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 	pack_map(&result);
 	pack_kv_str(&result, "id", id);
 	pack_end(&result);
-	change_require_level(c, FEATURE_BACKUP);
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	if (backup_read_source(api, params, &job.source, e) < 0 || choose_row(api, &job.source, &row, e) < 0 ||

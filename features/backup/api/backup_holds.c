@@ -11,8 +11,8 @@
 #include <string.h>
 
 const struct param params_backup_release[] = {
-	{"name", PARAM_STRING, .help = "the VM; required without repository", .level = FEATURE_ANOMALIES},
-	{"repository", PARAM_STRING, .help = "its repository, from backup.list", .level = FEATURE_ANOMALIES},
+	{"name", PARAM_STRING, .help = "the VM; required without repository"},
+	{"repository", PARAM_STRING, .help = "its repository, from backup.list"},
 	{"target", PARAM_STRING, .help = "only on this backup target"},
 	{"expected", PARAM_BOOLEAN, .help = "so much change is normal for these disks"},
 	{0},
@@ -49,7 +49,6 @@ int method_backup_release(struct api *api, const struct msgpack_object *params, 
 	}
 	if (released == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "'%s' has no points on hold (kedge backup ls)", wanted.vm);
-	change_require_level(c, FEATURE_ANOMALIES);
 	pack_map(&result);
 	pack_kv_u64(&result, "released", released);
 	pack_end(&result);

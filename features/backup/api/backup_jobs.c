@@ -16,10 +16,10 @@
 
 /* clang-format off */
 #define VM_PARAMS \
-	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP}, \
+	{"name", PARAM_STRING, "the VM", .required = true}, \
 	{"target", PARAM_STRING, .help = "the backup target; required if several are possible. The default for a snapshot is builtin"}
 #define ENCRYPTED_PARAM \
-	{"encrypted", PARAM_BOOLEAN, "whether the new volumes are encrypted; if omitted, each is if its source is, or all new volumes are", .level = FEATURE_ENCRYPTION}
+	{"encrypted", PARAM_BOOLEAN, .help = "whether the new volumes are encrypted; if omitted, each is if its source is, or all new volumes are"}
 /* clang-format on */
 
 const struct param params_backup_run[] = {
@@ -52,15 +52,13 @@ const struct param params_backup_restore[] = {
 	ENCRYPTED_PARAM,
 	{"vm", PARAM_STRING,
 	 .help = "the VM's name from backup.points, if another cluster's repository has a former one"},
-	{"ignore_policies", PARAM_BOOLEAN, "restore even if a policy denies it; requires an admin",
-	 .level = FEATURE_SITE_BACKUP},
-	{"instant", PARAM_BOOLEAN, "start the VM at once, and restore its disks while it runs",
-	 .level = FEATURE_INSTANT_RESTORE},
+	{"ignore_policies", PARAM_BOOLEAN, .help = "restore even if a policy denies it; requires an admin"},
+	{"instant", PARAM_BOOLEAN, .help = "start the VM at once, and restore its disks while it runs"},
 	{0},
 };
 
 const struct param params_backup_clone[] = {
-	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP},
+	{"name", PARAM_STRING, "the VM", .required = true},
 	{"as", PARAM_STRING, "the name of the copy, which is stopped and has a new identity", .required = true},
 	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
 	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
@@ -236,8 +234,7 @@ static int resolve_foreign_name(struct api *api, const struct msgpack_object *pa
 	size_t n;
 	const struct store_vm *vms = node_vms(api->node, &n);
 
-	if (strcmp(source->cluster, api->cluster) == 0 || subject_kind(source->key.uuid) > SUBJECT_VOLUME ||
-	    store_level(api->store) < FEATURE_RENAME)
+	if (strcmp(source->cluster, api->cluster) == 0 || subject_kind(source->key.uuid) > SUBJECT_VOLUME)
 		return 0;
 	if (unpack_key(params, "vm") &&
 	    !(unpack_str(unpack_key(params, "vm"), name, sizeof name) && subject_name_is_valid(name, source->key.uuid)))
@@ -277,7 +274,6 @@ static void set_result(const char *id, struct change *c)
 	pack_map(&p);
 	pack_kv_str(&p, "id", id);
 	pack_end(&p);
-	change_require_level(c, FEATURE_BACKUP);
 }
 
 int backup_create_job(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
@@ -296,16 +292,7 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 	rc = plan(api, params, &job, e);
 	if (rc < 0)
 		return rc;
-	if (subject_kind(job.source.key.uuid) != SUBJECT_VM &&
-	    apply_check_level(api, FEATURE_SITE_BACKUP, "backup of", job.source.vm, "a job", "", e) < 0)
-		return e->code;
 	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
-	if (job.encryption != BACKUP_AS_SOURCE)
-		change_require_level(c, FEATURE_ENCRYPTION);
-	if (job.ignores_policies)
-		change_require_level(c, FEATURE_SITE_BACKUP);
-	if (job.instant)
-		change_require_level(c, FEATURE_INSTANT_RESTORE);
 	backup_job_create(id, kind, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;

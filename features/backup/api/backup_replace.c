@@ -131,7 +131,6 @@ int backup_add_replacements(struct api *api, const struct msgpack_object *params
 	}
 	free(placing);
 	change_add(c, &command_restore_fetch_type, &fetch);
-	change_require_level(c, FEATURE_REPLACED_DISKS);
 	return rc;
 }
 

@@ -17,87 +17,87 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Returns the type of the first command in @encoded, or NULL if a node may not report such a command. Sets @ret_level
- * if reporting it needs a higher feature level than FEATURE_BACKUP. */
-static const struct message_type *type_of(const struct message_bin *encoded, uint32_t *ret_level)
+/* Returns the type of the first command in @encoded, or NULL if a node may not report such a command. */
+static const struct message_type *type_of(const struct message_bin *encoded)
 {
-	static const struct message_type *const later[] = {&command_resource_delete_type, &command_resource_edit_type,
-							   &command_project_move_type,    &command_volume_delete_type,
-							   &command_volume_rename_type,   &command_spec_type};
-	static const struct message_type *const types[] = {
-		&command_backup_claim_type,   &command_backup_commit_type,   &command_backup_note_type,
-		&command_backup_handoff_type, &command_restore_begin_type,   &command_restore_filled_type,
-		&command_restore_end_type,    &command_job_create_type,      &command_job_update_type,
-		&command_image_held_type,     &command_vm_want_type,         &command_site_put_type,
-		&command_site_ask_type,       &command_site_drop_type,       &command_snapshot_copies_type,
-		&command_resource_put_type,   &command_resource_expect_type, &command_resource_own_type,
-		&command_project_enter_type,  &command_image_add_type,       &command_image_uefi_type,
-		&command_backup_watch_type,   &command_site_report_type};
+	static const struct message_type *const types[] = {&command_backup_claim_type,
+							   &command_backup_commit_type,
+							   &command_backup_note_type,
+							   &command_backup_handoff_type,
+							   &command_restore_begin_type,
+							   &command_restore_filled_type,
+							   &command_restore_end_type,
+							   &command_job_create_type,
+							   &command_job_update_type,
+							   &command_image_held_type,
+							   &command_vm_want_type,
+							   &command_site_put_type,
+							   &command_site_ask_type,
+							   &command_site_drop_type,
+							   &command_snapshot_copies_type,
+							   &command_resource_put_type,
+							   &command_resource_expect_type,
+							   &command_resource_own_type,
+							   &command_project_enter_type,
+							   &command_image_add_type,
+							   &command_image_uefi_type,
+							   &command_backup_watch_type,
+							   &command_site_report_type,
+							   &command_resource_delete_type,
+							   &command_resource_edit_type,
+							   &command_project_move_type,
+							   &command_volume_delete_type,
+							   &command_volume_rename_type,
+							   &command_spec_type,
+							   &command_restore_fetched_type,
+							   &command_backup_slices_type,
+							   &command_vm_delete_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
 		if (types[i]->id == id)
 			return types[i];
-	*ret_level = FEATURE_SITE_NOTES;
-	for (size_t i = 0; i < ARRAY_LEN(later) && message_id(encoded->p, encoded->n, &id) == 0; i++)
-		if (later[i]->id == id)
-			return later[i];
-	*ret_level = FEATURE_INSTANT_RESTORE;
-	if (message_id(encoded->p, encoded->n, &id) == 0 && id == command_restore_fetched_type.id)
-		return &command_restore_fetched_type;
-	*ret_level = FEATURE_VERIFIED_AGE;
-	if (message_id(encoded->p, encoded->n, &id) == 0 && id == command_backup_slices_type.id)
-		return &command_backup_slices_type;
-	*ret_level = FEATURE_STACK_RECOVERY;
-	return message_id(encoded->p, encoded->n, &id) == 0 && id == command_vm_delete_type.id ? &command_vm_delete_type
-											       : NULL;
+	return NULL;
 }
 
-/* Sets the limit of the object's kind in @put, and returns whether a node may store that object at the cluster's
- * feature level. Only rebuilds and recovery plans store objects in this way. */
-static bool complete_put(struct api *api, struct command_resource_put *put)
+/* Sets the limit of the object's kind in @put, and returns whether a node may store that object. Only rebuilds and
+ * recovery plans store objects in this way. */
+static bool complete_put(struct command_resource_put *put)
 {
 	const struct kind_ops *ops = kind_ops_named(put->key.kind);
 
 	put->limit = ops ? ops->limit : 0;
 	if (strcmp(put->key.kind, SITE_NOTE_KIND) == 0 || strcmp(put->key.kind, ISOLATION_KIND) == 0)
-		return store_level(api->store) >= FEATURE_SITE_NOTES;
-	return ops && !ops->plan && store_level(api->store) >= FEATURE_SITE_BACKUP;
+		return true;
+	return ops && !ops->plan;
 }
 
 /* Validates a node's encoded @commands, and adds them to @c. Each is decoded and encoded again, because a logged
  * command that the nodes cannot decode would stop them. */
-static int add_commands(struct api *api, const struct msgpack_object *commands, struct change *c, struct err *e)
+static int add_commands(const struct msgpack_object *commands, struct change *c, struct err *e)
 {
 	struct message_bin rest;
-	bool is_valid = store_level(api->store) >= FEATURE_BACKUP && unpack_bin(commands, &rest.p, &rest.n);
+	bool is_valid = unpack_bin(commands, &rest.p, &rest.n);
 
 	while (is_valid && rest.n > 0) {
-		uint32_t level = FEATURE_BACKUP;
-		const struct message_type *type = type_of(&rest, &level);
+		const struct message_type *type = type_of(&rest);
 		void *body = xcalloc(1, type ? type->size : 1);
 		size_t used = 0;
 
 		is_valid = type && message_decode_whole(type, rest.p, rest.n, body, &used) == 0;
 		if (is_valid && type == &command_resource_put_type)
-			is_valid = complete_put(api, body);
-		change_require_level(c, level);
-		if (type == &command_backup_watch_type)
-			change_require_level(c, FEATURE_ANOMALIES);
-		if (is_valid && type == &command_site_put_type)
-			sites_add_put(c, body);
-		else if (is_valid)
+			is_valid = complete_put(body);
+		if (is_valid)
 			change_add(c, type, body);
 		rest = (struct message_bin){rest.p + used, rest.n - used};
 		free(body);
 	}
-	change_require_level(c, FEATURE_BACKUP);
 	return is_valid ? 0 : err_set(e, PROTO_E_INVALID, "the leader does not support this report of a backup");
 }
 
-int method_backup_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int method_backup_report(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return add_commands(api, unpack_key(params, "commands"), c, e);
+	return add_commands(unpack_key(params, "commands"), c, e);
 }
 
 int method_backup_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
@@ -114,7 +114,7 @@ int method_backup_apply(struct api *api, const struct msgpack_object *params, st
 {
 	(void)unpack_str(unpack_key(params, "into"), c->project, sizeof c->project);
 	c->skips_policies = true;
-	if (!c->applying && add_commands(api, unpack_key(params, "commands"), c, e) < 0)
+	if (!c->applying && add_commands(unpack_key(params, "commands"), c, e) < 0)
 		return e->code;
 	return apply_documents(api, params, c, e);
 }
@@ -169,7 +169,7 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 	for (size_t i = 0; i < unpack_count(disks); i++)
 		if (check_disk(api, params, name, unpack_at(disks, i), remedy, e) < 0)
 			return e->code;
-	return add_commands(api, unpack_key(params, "commands"), c, e);
+	return add_commands(unpack_key(params, "commands"), c, e);
 }
 
 /* Returns whether the job @id may define a VM that a policy denies: a drill, or a restore that ignores policies. */
@@ -201,7 +201,6 @@ static void add_isolation(const struct msgpack_object *params, const char *vm, s
 	change_add(c, &command_resource_put_type, &put);
 	change_add(c, &command_resource_own_type,
 		   &(struct command_resource_own){put.key, .status = {status.data, status.len}});
-	change_require_level(c, FEATURE_EVIDENCE);
 	unpack_free(&u);
 	buf_free(&status);
 }
@@ -236,7 +235,6 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 
 		memcpy(fetch.job, begin.job, sizeof fetch.job);
 		change_add(c, &command_restore_fetch_type, &fetch);
-		change_require_level(c, FEATURE_INSTANT_RESTORE);
 	}
 	return 0;
 }

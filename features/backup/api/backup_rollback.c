@@ -15,8 +15,7 @@ const struct param params_backup_rollback[] = {
 	POINT_PARAMS,
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "do not save the current content as a snapshot first"},
 	{"dry_run", PARAM_BOOLEAN, .help = "only check that the point fits the VM, which may still be running"},
-	{"instant", PARAM_BOOLEAN, "start the VM at once on new disks, and keep the former ones as volumes",
-	 .level = FEATURE_REPLACED_DISKS},
+	{"instant", PARAM_BOOLEAN, .help = "start the VM at once on new disks, and keep the former ones as volumes"},
 	{0},
 };
 
@@ -120,8 +119,6 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 	struct backup_job job = {0};
 	struct store_repository row;
 
-	if (backup_wants_instant(params))
-		change_require_level(c, FEATURE_REPLACED_DISKS);
 	if (rc < 0 || !c->effects || read_rollback(api, params, &job, e) < 0)
 		return rc;
 	if (check_stopped(node_find_vm(api->node, job.source.vm), NULL) < 0)

@@ -267,7 +267,6 @@ int method_backup_key(struct api *api, const struct msgpack_object *params, stru
 	    backup_check_target(api, body.target, e) < 0)
 		return e->code;
 	change_add(c, &command_backup_key_type, &body);
-	change_require_level(c, FEATURE_BACKUP);
 	return 0;
 }
 

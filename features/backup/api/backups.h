@@ -17,7 +17,7 @@ struct trouble_list;
 
 /* clang-format off */
 #define POINT_PARAMS \
-	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
+	{"target", PARAM_STRING, "the backup target", .required = true}, \
 	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
 	{"point", PARAM_STRING, "the point's ID, from backup.points", .required = true}
 /* clang-format on */

@@ -8,14 +8,12 @@
 
 #include <string.h>
 
-#define AT_HELP "use the last points up to this UTC time instead of the newest"
-#define STACK_PARAM                                                                              \
-	{"stack", PARAM_STRING, .help = "only this stack; the default cluster is then this one", \
-	 .level = FEATURE_STACK_RECOVERY}
+#define AT_HELP     "use the last points up to this UTC time instead of the newest"
+#define STACK_PARAM {"stack", PARAM_STRING, .help = "only this stack; the default cluster is then this one"}
 #define ACCESS_HELP "also restore users, tokens and whatever else gives access, even if it was revoked later"
 
 const struct param params_site_rebuild_plan[] = {
-	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_SITE_BACKUP},
+	{"target", PARAM_STRING, "the backup target", .required = true},
 	{"cluster", PARAM_STRING, .help = "the beginning of the lost cluster's ID; required if several are possible"},
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
@@ -28,8 +26,7 @@ const struct param params_site_rebuild[] = {
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "finish even if some objects cannot be restored"},
-	{"instant", PARAM_BOOLEAN, "start the VMs at once, and restore their disks while they run",
-	 .level = FEATURE_INSTANT_RESTORE},
+	{"instant", PARAM_BOOLEAN, .help = "start the VMs at once, and restore their disks while they run"},
 	STACK_PARAM,
 	{0},
 };
@@ -81,7 +78,5 @@ static int plan_job(struct api *api, const struct msgpack_object *params, struct
 
 int method_site_rebuild(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	change_require_level(c,
-			     unpack_is_str(unpack_key(params, "stack")) ? FEATURE_STACK_RECOVERY : FEATURE_SITE_BACKUP);
 	return backup_create_job(api, params, BACKUP_JOB_REBUILD, plan_job, c, e);
 }

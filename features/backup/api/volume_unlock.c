@@ -5,7 +5,7 @@
 #include "agent/api/requests/ctl_internal.h"
 
 const struct param params_volume_unlock[] = {
-	{"name", PARAM_STRING, "the volume", .required = true, .level = FEATURE_BACKUP},
+	{"name", PARAM_STRING, "the volume", .required = true},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "must be true: the volume may hold parts of two points"},
 	{0},
 };
@@ -29,6 +29,5 @@ int method_volume_unlock(struct api *api, const struct msgpack_object *params, s
 		   is_fetching ? "gets zeroes for what has not been restored"
 			       : "becomes usable with parts of two points");
 	change_add(c, &command_restore_unlock_type, &body);
-	change_require_level(c, FEATURE_BACKUP);
 	return 0;
 }

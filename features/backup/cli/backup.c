@@ -247,7 +247,7 @@ int command_snapshot_rm(const struct args *args, struct err *e)
 }
 
 /* Performs the dry run of a rollback, in two requests. The first one checks that the restore point can be read, which
- * otherwise only the job would find out. The second one lists the effects; earlier releases do not support it. */
+ * otherwise only the job would find out. The second one lists the effects. */
 static int check_rollback(const struct args *args, const struct point *point, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -260,12 +260,11 @@ static int check_rollback(const struct args *args, const struct point *point, st
 	if (rc == 0) {
 		rc = ask_call(args, ASK_DRY_RUN, "backup.rollback", ARGS(ROLLBACK_ARGS(args, point)), &answer, e);
 	}
-	if (rc == 0 || rc == PROTO_E_UNKNOWN_METHOD) {
+	if (rc == 0) {
 		if (!args->json)
 			(void)printf("vm %s: its disks would return to %s%s%s\n", point->vm, point->time,
 				     point->skipped[0] ? ", except " : "", point->skipped);
-		rc = rc == 0 ? dry_run_report(args, answer.result, e)
-			     : dry_run_report_effects(args, &(struct buf){0}, e);
+		rc = dry_run_report(args, answer.result, e);
 	}
 	rpc_free(&answer);
 	return rc;

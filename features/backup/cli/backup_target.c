@@ -55,7 +55,7 @@ int command_backup_target_test(const struct args *args, struct err *e)
 
 	for (size_t i = 0; rc > 0 && i < unpack_count(nodes); i++)
 		(void)printf("node %s: %s\n", text_of(unpack_at(nodes, i), "node", name, sizeof name),
-			     flag_of(unpack_at(nodes, i), "tested") ? "ok" : "not tested: down, or not upgraded");
+			     flag_of(unpack_at(nodes, i), "tested") ? "ok" : "not tested: down");
 	if (rc > 0 && isatty(STDOUT_FILENO))
 		print_space(args->words[0], answer.result);
 	(void)fflush(stdout);

@@ -44,8 +44,7 @@ static void begin_object(struct store *store, const struct resource_key *key, st
 }
 
 /* Packs the map `directories`, from a target to the former name under which it stores the backups of a renamed VM or
- * volume. A volume that was renamed before the cluster had FEATURE_VOLUME_NAMES may have that name only in its
- * repository's row. */
+ * volume. A volume that was renamed before release 0.12 may have that name only in its repository's row. */
 static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX], size_t n, const char *name,
 			     const char *uuid, struct pack *p)
 {
@@ -145,12 +144,10 @@ static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has
 		pack_kv_str(p, "kernel", vm->kernel_digest);
 		pack_kv_str(p, "initrd", vm->initrd_digest);
 	}
-	if (n_disks == 0 || store_level(store) >= FEATURE_SITE_NOTES) {
-		pack_key(p, "refs");
-		store_pack_references(store, &key, p);
-		definition_pack(&b->config, vm, &definition);
-		pack_bytes("definition", &definition, p);
-	}
+	pack_key(p, "refs");
+	store_pack_references(store, &key, p);
+	definition_pack(&b->config, vm, &definition);
+	pack_bytes("definition", &definition, p);
 	pack_end(p);
 }
 
@@ -190,8 +187,7 @@ static void pack_volumes(const struct backups *b, struct pack *p)
 		    store_site_volume_role(b->config.store, key.name) != SITE_ACTIVE)
 			pack_kv_bool(p, "second_site", true);
 		pack_subject(b, source.vm, source.key.uuid, p);
-		if (store_level(b->config.store) >= FEATURE_SITE_NOTES)
-			definition_pack_volume(&b->config, &volumes[i], &definition);
+		definition_pack_volume(&b->config, &volumes[i], &definition);
 		pack_bytes("definition", &definition, p);
 		pack_end(p);
 	}

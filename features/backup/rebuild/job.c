@@ -144,9 +144,7 @@ static bool must_wait(const struct rebuild *r, struct store *store, const struct
 {
 	struct dependency d;
 
-	for (size_t i = 0; store_level(store) >= FEATURE_STACK_RECOVERY &&
-			   liveness_dependency(unpack_key(item->definition.root, "vm"), i, &d);
-	     i++) {
+	for (size_t i = 0; liveness_dependency(unpack_key(item->definition.root, "vm"), i, &d); i++) {
 		const struct rebuild_item *other = survey_find(r, resource_key("vm", d.vm));
 
 		if (other && (is_pending(other) || is_being_restored(store, other)))

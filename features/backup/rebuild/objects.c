@@ -111,13 +111,12 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 			add_status(&r->items[i], item->key, survey_part(&r->items[i], "status"), ret);
 }
 
-/* [loop] Sets the number of hosts and the cluster's feature level in the struct definition_changes @changes. */
+/* [loop] Sets the number of hosts in the struct definition_changes @changes. */
 static int read_cluster_cb(struct task *t, void *changes)
 {
 	struct store_node nodes[NODES_MAX];
 
 	((struct definition_changes *)changes)->nodes = store_hosts(t->backups->config.store, nodes, NODES_MAX);
-	((struct definition_changes *)changes)->level = store_level(t->backups->config.store);
 	return 0;
 }
 

@@ -64,7 +64,7 @@ struct rebuild {
 	bool lacks_newest; /* the newest backup of the configuration is unreadable */
 	struct rebuild_item *items;
 	size_t n_items, n_targets;
-	bool restores_guards; /* the configuration records guards, and the feature level supports them */
+	bool restores_guards; /* the configuration records guards */
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
 	/* Restores one item, when objects_restore() has restored its dependencies. */
 	int (*restore)(struct rebuild *r, struct rebuild_item *item);

@@ -226,7 +226,7 @@ static void decide_action(const struct rebuild *r, struct store *store, struct r
 	else if (strcmp(item->key.kind, "network") == 0 && survey_has_clash(store, item, true))
 		survey_decide(item, REBUILD_BLOCKED, "another managed network has its number or subnet; delete that");
 	else if (is_isolated(item) && !r->restores_guards)
-		survey_decide(item, REBUILD_BLOCKED, "would lose its isolation; finish the upgrade of this cluster");
+		survey_decide(item, REBUILD_BLOCKED, "would lose its isolation; use kedge restore --network none");
 	else
 		survey_decide(item, REBUILD_RESTORE, note_of(r, item, ops));
 }
@@ -261,9 +261,8 @@ static int decide_actions_cb(struct task *t, void *arg)
 	(void)unpack_u64(unpack_key(r->configuration.definition.root, "level"), &level);
 	if (level > store_level(store))
 		return err_set(&t->error, -EINVAL, "a newer release has written the point; upgrade this cluster");
-	r->restores_guards =
-		unpack_key((r->newest_guards.point ? &r->newest : &r->configuration)->definition.root, "guards") &&
-		store_level(store) >= FEATURE_EVIDENCE;
+	r->restores_guards = unpack_key((r->newest_guards.point ? &r->newest : &r->configuration)->definition.root,
+					"guards") != nullptr;
 	for (size_t i = 0; i < r->n_items; i++)
 		decide_action(r, store, &r->items[i]);
 	for (size_t i = 0; i < r->n_items; i++)

@@ -83,7 +83,6 @@ int site_objects_adopt(struct api *api, const struct msgpack_object *object, con
 	note.flags = NOTE_COPY;
 	site_note_put(&note, &c->bodies);
 	c->n_bodies += SITE_NOTE_COMMANDS;
-	change_require_level(c, FEATURE_SITE_NOTES);
 	effect_add(c->effects, EFFECT_REPLACE, text, name, "is overwritten by the other site's, and follows it");
 	return 0;
 }
@@ -110,16 +109,12 @@ static void add_skipped(struct api *api, const char *vm, enum site_action action
 {
 	struct skipped_disks skipped;
 	const char *fate = NULL;
-	struct site_reports reports;
 	struct site_vm row;
 
 	skipped_find(api->store, api->node, node_find_vm(api->node, vm), SKIPPED_ALL, &skipped);
 	store_site_vm(api->store, vm, &row);
-	store_site_reports(api->store, vm, &reports);
 	if (action == SITE_HAND_OVER)
-		fate = reports.heard
-			       ? "leaves data at the site that hands it over"
-			       : "leaves data at the site that hands it over (a site before 0.10.0 blanks its own)";
+		fate = "leaves data at the site that hands it over";
 	else if (row.role == SITE_STANDBY && !row.snapshot[0])
 		fate = "has no data at this site";
 	else if (row.role == SITE_STANDBY)
@@ -146,7 +141,7 @@ void site_objects_add_effects(struct api *api, const struct recovery_plan_spec *
 {
 	enum site_action action = (enum site_action)job->site_action;
 
-	if (!effects || action > SITE_BEGIN_TEST || store_level(api->store) < FEATURE_SITE_NOTES)
+	if (!effects || action > SITE_BEGIN_TEST)
 		return;
 	for (size_t i = 0; i < plan->n_vms; i++)
 		add_skipped(api, plan->vms[i], action, effects);

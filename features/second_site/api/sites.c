@@ -21,9 +21,9 @@
 #include <string.h>
 
 /* clang-format off */
-#define PLAN_PARAM     {"name", PARAM_STRING, "the recovery plan", .required = true, .level = FEATURE_BACKUP}
+#define PLAN_PARAM     {"name", PARAM_STRING, "the recovery plan", .required = true}
 #define NO_START_PARAM {"no_start", PARAM_BOOLEAN, .help = "leave the VMs stopped"}
-#define AT_PARAM       {"at", PARAM_STRING, .level = FEATURE_PLAN_VOLUMES, \
+#define AT_PARAM       {"at", PARAM_STRING, \
 			.help = "use an earlier point: the newest one up to a UTC time, a snapshot, or a point's ID"}
 /* clang-format on */
 
@@ -32,8 +32,7 @@ const struct param params_site_plan[] = {PLAN_PARAM, {0}};
 const struct param params_site_sync[] = {
 	PLAN_PARAM,
 	{"adopt", PARAM_STRING,
-	 "a secret, network or project of this site, as KIND/NAME, that is to follow the other site",
-	 .level = FEATURE_SITE_NOTES},
+	 .help = "a secret, network or project of this site, as KIND/NAME, that is to follow the other site"},
 	{0},
 };
 
@@ -391,15 +390,12 @@ static int create_job(struct api *api, const struct msgpack_object *params, enum
 	pack_map(&p);
 	pack_kv_str(&p, "id", id);
 	pack_end(&p);
-	change_require_level(c, FEATURE_BACKUP);
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	if (backup_read_name(params, "name", job.source.vm, sizeof job.source.vm, e) < 0 ||
 	    read_point(params, &job, e) < 0 || check_plan(api, &job, c->effects, e) < 0 ||
 	    site_objects_adopt(api, unpack_key(params, "adopt"), job.source.vm, c, e) < 0)
 		return e->code;
-	if (job.point[0])
-		change_require_level(c, FEATURE_PLAN_VOLUMES);
 	site_job_create(id, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;
@@ -442,13 +438,6 @@ int method_site_sync(struct api *api, const struct msgpack_object *params, struc
 
 /* ---- requests from the nodes' sync passes ---- */
 
-void sites_add_put(struct change *c, const struct command_site_put *put)
-{
-	const struct message_type type = site_trim(&command_site_put_type, put);
-
-	change_add(c, &type, put);
-}
-
 int method_site_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_site_put put;
@@ -469,6 +458,6 @@ int method_site_define(struct api *api, const struct msgpack_object *params, str
 	if (rc == 0)
 		rc = apply_documents(api, params, c, e);
 	if (rc == 0)
-		sites_add_put(c, &put);
+		change_add(c, &command_site_put_type, &put);
 	return rc;
 }

@@ -24,8 +24,6 @@ int method_site_sync(struct api *api, const struct msgpack_object *params, struc
 /* site.define, which only nodes call: commits a standby's boot files, definition and row as one log entry. */
 int method_site_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
-/* Adds @put to the change @c, without the empty fields that nodes of earlier releases do not support. */
-void sites_add_put(struct change *c, const struct command_site_put *put);
 /* Adds the alerts of all recovery plans and their members to @l. */
 void sites_find_alerts(struct trouble_list *l);
 

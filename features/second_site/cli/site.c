@@ -233,11 +233,9 @@ static int check_members(const struct args *args, const struct rpc_answer *here,
 	for (size_t i = 0; (row = row_at(here, i)); i++)
 		if (row_is_listed(args, row) && !row_has(row, "state", "active") && !flag_of(row, "released") &&
 		    !row_has(find_row(other, row), "plan", args->words[0]))
-			return err_set(e, PROTO_E_CONFLICT, "the other site's plan would not hand over %s '%s'; %s",
-				       row_kind(row), text_of(row, "name", name, sizeof name),
-				       row_is_volume(row) && !unpack_key(other->result, "volumes")
-					       ? "upgrade that site, and add it there"
-					       : "add it there");
+			return err_set(e, PROTO_E_CONFLICT,
+				       "the other site's plan would not hand over %s '%s'; add it there", row_kind(row),
+				       text_of(row, "name", name, sizeof name));
 	return 0;
 }
 
@@ -417,8 +415,7 @@ static int preview(const struct args *args, const struct args *there, bool is_fa
 }
 
 /* Rehearses the start of each standby, so that check_obstacles() has fresh results. If the rehearsal cannot be run,
- * this only warns: the site may have an earlier release, or a trial may hang. Only a failed trial refuses the
- * failover. */
+ * this only warns: a trial may hang, and only a failed trial refuses the failover. */
 static void rehearse(const struct args *args)
 {
 	struct rpc_answer answer = {0};

@@ -35,7 +35,7 @@ const struct msgpack_object *row_at(const struct rpc_answer *site, size_t i)
 
 const char *row_subject(const struct msgpack_object *row, char ret[NAME_BYTES_MAX])
 {
-	return text_of(row, unpack_key(row, "subject") ? "subject" : "name", ret, NAME_BYTES_MAX);
+	return text_of(row, "subject", ret, NAME_BYTES_MAX);
 }
 
 bool row_is_volume(const struct msgpack_object *row)

@@ -11,8 +11,7 @@ int site_ask_vms(const struct args *args, struct rpc_answer *ret, struct err *e)
 bool row_has(const struct msgpack_object *map, const char *key, const char *wanted);
 /* Returns true if @row belongs to the plan named on the command line, or if no plan is named. */
 bool row_is_listed(const struct args *args, const struct msgpack_object *row);
-/* Returns the row number @i, or NULL after the last. The volumes come before the VMs, as in a failover. A cluster with
- * an earlier release lists no volumes. */
+/* Returns the row number @i, or NULL after the last. The volumes come before the VMs, as in a failover. */
 const struct msgpack_object *row_at(const struct rpc_answer *site, size_t i);
 /* Returns the name under which the member of @row is backed up: NAME for a VM, or volume:NAME. */
 const char *row_subject(const struct msgpack_object *row, char ret[NAME_BYTES_MAX]);

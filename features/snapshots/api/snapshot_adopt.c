@@ -11,8 +11,8 @@
 #include <string.h>
 
 const struct param params_backup_adopt[] = {
-	{"name", PARAM_STRING, .help = "the VM; required without repository", .level = FEATURE_ABSENT_COPIES},
-	{"repository", PARAM_STRING, .help = "its repository, from backup.list", .level = FEATURE_ABSENT_COPIES},
+	{"name", PARAM_STRING, .help = "the VM; required without repository"},
+	{"repository", PARAM_STRING, .help = "its repository, from backup.list"},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "must be true: the snapshots that the older copy lacks are lost"},
 	{0},
 };
@@ -77,7 +77,6 @@ int method_backup_adopt(struct api *api, const struct msgpack_object *params, st
 	body.gen = row.gen;
 	body.copies[0] = holders.former.copy;
 	change_add(c, &command_snapshot_copies_type, &body);
-	change_require_level(c, FEATURE_ABSENT_COPIES);
 	pack_map(&result);
 	pack_kv_str(&result, "node", holders.former.name);
 	pack_kv_str(&result, "time", since);

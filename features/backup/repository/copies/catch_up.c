@@ -11,13 +11,13 @@
 
 #define LINKS_PER_CALL 1024
 
-/* Sends the request @call to each new copy. A node of an earlier release refuses it, and then receives every file. */
+/* Sends the request @call to each new copy. */
 static int call_new_copies(const struct copy_call *call, const struct buf *in, struct err *e)
 {
 	for (size_t i = 0; i < copies_count(); i++) {
 		int rc = copies_at(i)->opening.is_new ? copy_call(copies_at(i), call, in, NULL, e) : 0;
 
-		if (rc < 0 && rc != -EINVAL)
+		if (rc < 0)
 			return rc;
 	}
 	return 0;

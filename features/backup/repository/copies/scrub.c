@@ -35,7 +35,7 @@ static void sample_packs(struct repository *r, struct buf *ret)
 }
 
 /* Returns true if the file's hash matches its name in every copy. Each node hashes its own file, because one link can
- * carry at most 256 GiB. A node older than 0.9.1 refuses the request; the caller then fetches the file. */
+ * carry at most 256 GiB. */
 static bool is_intact_everywhere(const char *name, const struct target_file *file)
 {
 	struct copy_call call = {.verb = COPY_HASH};

@@ -28,7 +28,6 @@ struct transfer {
 
 	struct id bases[2]; /* those that the destination has: first the previous shadow, then the fallback base */
 	size_t n_bases;
-	bool trusts_previous;   /* the destination has the previous shadow, and its checksums match the digest */
 	bool may_inherit;       /* the destination has not refused COPY_SHADOW_INHERIT */
 	struct copy *reference; /* a copy that can compare the shadow with the previous one; NULL: none */
 
@@ -108,25 +107,6 @@ static int call_base(const struct transfer *t, const struct id *base, enum copy_
 	return copy_call(t->to, &call, NULL, ret, &(struct err){0});
 }
 
-/* Stores the hashes of the blocks of the destination's @base at the piece @offset in @ret, which is empty. A node of an
- * earlier release only verifies the piece, and the previous shadow is then hashed here. Otherwise, each shadow would
- * take its full size on that node. */
-static void hash_base(const struct transfer *t, const struct id *base, uint64_t offset, struct buf *ret)
-{
-	int rc = call_base(t, base, COPY_SHADOW_HASH, offset, SHADOW_PIECE_BYTES, ret);
-	uint8_t *piece;
-
-	if (rc < 0)
-		ret->len = 0;
-	if (rc != -EINVAL || !t->trusts_previous || base != &t->bases[0] ||
-	    call_base(t, base, COPY_SHADOW_CHECK, offset, SHADOW_PIECE_BYTES, NULL) < 0)
-		return;
-	piece = xcalloc(1, SHADOW_PIECE_BYTES);
-	if (shadow_fetch(&t->previous, offset, SHADOW_PIECE_BYTES, piece, &(struct err){0}) == 0)
-		shadow_hash_blocks(piece, SHADOW_PIECE_BYTES, ret);
-	free(piece);
-}
-
 /* Sets t->closest to the base that has the most blocks of the loaded piece at @offset, and fills t->is_in_base. Returns
  * true if that base has all blocks. */
 static bool compare_blocks(struct transfer *t, uint64_t offset)
@@ -142,7 +122,8 @@ static bool compare_blocks(struct transfer *t, uint64_t offset)
 		size_t n = 0;
 
 		other.len = 0;
-		hash_base(t, base, offset, &other);
+		if (call_base(t, base, COPY_SHADOW_HASH, offset, SHADOW_PIECE_BYTES, &other) < 0)
+			continue;
 		for (size_t i = 0; other.len == own.len && i < PIECE_BLOCKS; i++) {
 			is_equal[i] = id_equal(ITEMS(struct id, &own) + i, ITEMS(struct id, &other) + i);
 			n += is_equal[i];
@@ -275,9 +256,8 @@ static void choose_bases(struct transfer *t, size_t i)
 		t->bases[t->n_bases++] = t->previous.disk->shadow;
 	if (call_base(t, &fallback, COPY_GET, 0, 1, NULL) == 0)
 		t->bases[t->n_bases++] = fallback;
-	t->trusts_previous = t->previous.matching & 1U << i;
 	t->may_inherit = true;
-	t->reference = t->trusts_previous && references && t->to->opening.is_new
+	t->reference = (t->previous.matching & 1U << i) && references && t->to->opening.is_new
 			       ? copies_at((size_t)__builtin_ctz(references))
 			       : NULL;
 }
