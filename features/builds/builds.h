@@ -31,7 +31,7 @@ struct build_spec {
 	/* JOB_PULL */
 	bool is_trusted; /* an admin has named the registry */
 	bool is_insecure;
-	bool records_declaration; /* the cluster has FEATURE_DOCKER_RULES */
+	bool records_declaration; /* false in the stored jobs of releases before 0.9.2 */
 	char user[256], password[4096 + 1];
 	char nodes[2048]; /* their addresses, separated by spaces */
 	struct worker_pace pace;

@@ -435,7 +435,7 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 		rc = obtain_image(x, e);
 	if (rc == 0)
 		rc = obtain_services(x, e);
-	if (rc == 0 && is_update(x) && store_level(x->api->store) >= FEATURE_STACK_RUNTIME)
+	if (rc == 0 && is_update(x))
 		x->keeps_volumes = container_keep_volumes(&x->spec.container, &x->old,
 							  unpack_key(unpack_key(x->doc, "labels"), STACK_LABEL));
 	if (rc == 0)
@@ -451,8 +451,7 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 static bool applies_to(struct api *api, const struct change *c, const struct msgpack_object *doc)
 {
 	return unpack_is_str(unpack_key(unpack_key(doc, "container"), "image")) && api->caller->role != NET_ROLE_NODE &&
-	       !c->owner && store_level(api->store) >= FEATURE_BUILDS &&
-	       unpack_count(unpack_key(doc, "disks")) <= VM_DISKS_MAX;
+	       !c->owner && unpack_count(unpack_key(doc, "disks")) <= VM_DISKS_MAX;
 }
 
 int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,

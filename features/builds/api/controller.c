@@ -101,7 +101,7 @@ bool builds_step(struct api *api)
 
 	if (!node_leads(api->node))
 		change_free(&state->wanted);
-	if (state->is_proposing || !node_is_settled(api->node) || store_level(api->store) < FEATURE_BUILDS)
+	if (state->is_proposing || !node_is_settled(api->node))
 		return false;
 	if ((state->wanted.n_bodies > 0 && propose(api, &state->wanted_by, &state->wanted)) || now < state->next_step)
 		return false;

@@ -50,7 +50,7 @@ static int read_source(struct api *api, const struct msgpack_object *params, str
 		return err_set(e, PROTO_E_INVALID, "mirror must be an HTTP or HTTPS URL");
 	if (ret->url[strlen(ret->url) - 1] == '/')
 		ret->url[strlen(ret->url) - 1] = '\0';
-	return apply_check_level(api, FEATURE_BUILDS, "image", ret->name, "catalog", "", e) < 0 ? PROTO_E_CONFLICT : 0;
+	return 0;
 }
 
 static int install(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

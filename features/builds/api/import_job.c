@@ -48,11 +48,6 @@ struct import_job {
 
 /* ---- on the loop ---- */
 
-static int is_supported_cb(void *arg)
-{
-	return store_level(((struct import_job *)arg)->api->store) >= FEATURE_DIRECT_IMPORTS ? 0 : -ENOTSUP;
-}
-
 static int is_clean_cb(void *arg)
 {
 	const struct import_job *j = arg;
@@ -216,10 +211,8 @@ static int divert(struct import_job *j, const struct msgpack_object *result, str
 static int begin(struct import_job *j, struct err *e)
 {
 	const struct msgpack_object *result = NULL;
-	int rc = job_on_loop(j->attempt->gate, is_supported_cb, j, e);
+	int rc;
 
-	if (rc < 0)
-		return rc == -ENOTSUP ? 0 : rc;
 	builds_read_plan(j->directory, &j->plan);
 	if (unpack_open(&j->opened, j->plan.data, j->plan.len) < 0)
 		return err_set(e, -EINVAL, "the definition is too large for a node; use kedge import");

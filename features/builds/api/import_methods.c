@@ -17,8 +17,8 @@ static int find_attempt(struct api *api, const struct msgpack_object *params, st
 
 	(void)unpack_str(unpack_key(params, "name"), id, sizeof id);
 	(void)unpack_u64(unpack_key(params, "attempt"), &attempt);
-	if (store_level(api->store) < FEATURE_DIRECT_IMPORTS || !store_job(api->store, id, ret) ||
-	    ret->state != JOB_RUNNING || ret->attempt != attempt || !imports_load(api, ret, ret_import))
+	if (!store_job(api->store, id, ret) || ret->state != JOB_RUNNING || ret->attempt != attempt ||
+	    !imports_load(api, ret, ret_import))
 		return err_set(e, PROTO_E_CONFLICT, "the import was changed or cancelled");
 	return 0;
 }
@@ -69,7 +69,6 @@ static void lock_disks(const struct store_job *job, const struct msgpack_object 
 		(void)unpack_str(unpack_key(unpack_at(documents, i), "name"), begin.vm, sizeof begin.vm);
 		change_add(c, &command_restore_begin_type, &begin);
 	}
-	change_require_level(c, FEATURE_DIRECT_IMPORTS);
 }
 
 int method_import_begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -144,6 +143,5 @@ int method_import_end(struct api *api, const struct msgpack_object *params, stru
 	if (unpack_bin(unpack_key(params, "plan"), &put.spec.p, &put.spec.n))
 		change_add(c, &command_resource_put_type, &put);
 	imports_add_done(api, job.object, c);
-	change_require_level(c, FEATURE_DIRECT_IMPORTS);
 	return 0;
 }

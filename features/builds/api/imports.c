@@ -81,7 +81,6 @@ bool imports_discard(struct api *api, const char *job, struct change *c)
 		return false;
 	text_fit(end.job, sizeof end.job, job);
 	change_add(c, &command_restore_end_type, &end);
-	change_require_level(c, FEATURE_DIRECT_IMPORTS);
 	return true;
 }
 
@@ -193,7 +192,7 @@ static void start(struct api *api, const struct import_spec *import, struct impo
 	struct err e = {0};
 
 	*ret = (struct import_status){.definition = describe(import, &spec)};
-	if (import->n_networks == 0 && store_level(api->store) >= FEATURE_DIRECT_IMPORTS) {
+	if (import->n_networks == 0) {
 		ret->definition |= NETWORKS_OMITTED;
 		spec.networks[0] = '\0';
 	}

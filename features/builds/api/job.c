@@ -37,7 +37,6 @@ void builds_add_job(struct api *api, const char *kind, const char *summary, cons
 	job.spec = (struct message_bin){packed.data, packed.len};
 	scope_enter(api, project, c);
 	change_add(c, &command_job_create_type, &job);
-	change_require_level(c, FEATURE_BUILDS);
 	buf_free(&packed);
 }
 

@@ -170,8 +170,7 @@ static int find_or_start(struct api *api, const struct applying *a, const char *
 			 const struct vm_container *container, struct store_job *ret, struct err *e)
 {
 	const struct apply_places *places = &a->places;
-	struct build_spec spec = {.copies = BUILD_COPIES,
-				  .records_declaration = store_level(api->store) >= FEATURE_DOCKER_RULES};
+	struct build_spec spec = {.copies = BUILD_COPIES, .records_declaration = true};
 	char summary[JOB_TEXT_BYTES_MAX];
 	struct image_reference image;
 	const struct store_job *job;

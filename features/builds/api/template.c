@@ -141,7 +141,7 @@ static int complete(struct plan *plan, struct vm_spec *t, const struct vm_spec *
 	if (t->container.n_files > 0)
 		return mistake_in(m, NULL, "template.container.files",
 				  "a set cannot have container.files; use container.secrets");
-	if (!t->container.image[0] || store_level(plan->api->store) < FEATURE_BUILDS || !choose_digest(plan, t, old))
+	if (!t->container.image[0] || !choose_digest(plan, t, old))
 		return 0;
 	if (old && lists_root(t) && pulls_check_digest(plan->request, &t->container, &old->container, &e) < 0)
 		return mistake_from(m, &e, "template");

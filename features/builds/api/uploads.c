@@ -60,7 +60,6 @@ int uploads_add_job(struct api *api, const char *kind, const char *project, stru
 	builds_add_job(api, kind, "an uploaded file", project, spec, c);
 	memcpy(assign.id, spec->id, sizeof assign.id);
 	change_add(c, &command_job_update_type, &assign);
-	change_require_level(c, FEATURE_UPLOADS);
 	return 0;
 }
 
@@ -71,8 +70,6 @@ static int read_request(struct api *api, const struct msgpack_object *params, st
 				  "invalid name: use at most 63 letters, digits, '.', '_' and '-'");
 	if (!unpack_str(unpack_key(params, "digest"), ret->digest, sizeof ret->digest) || !image_is_digest(ret->digest))
 		return err_set_in(e, PROTO_E_INVALID, "digest", "the digest must have 64 lowercase hexadecimal digits");
-	if (apply_check_level(api, FEATURE_UPLOADS, "image", ret->name, "conversion", "", e) < 0)
-		return PROTO_E_CONFLICT;
 	jobs_derive_id(params, ret->id);
 	if (store_job(api->store, ret->id, &(struct store_job){0}))
 		return 0;

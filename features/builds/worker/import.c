@@ -124,7 +124,7 @@ static int obtain(const struct worker *w, const struct build_spec *spec, struct 
 	return output_close(&file, rc < 0 ? rc : http_get(w, spec->url, output_write, &file, e), spec->digest, e);
 }
 
-/* Announces the plan. False: kedged wants images, as one of an earlier release does, which has no channel. */
+/* Announces the plan. False: kedged wants images, because its node cannot run the VM. */
 static bool has_volumes(void)
 {
 	uint8_t answer = 0;

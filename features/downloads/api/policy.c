@@ -17,8 +17,7 @@ int downloads_pace(struct api *api, const struct apply_places *places, struct wo
 	struct calendar window;
 	char time[32];
 
-	if (doc && store_level(api->store) >= FEATURE_IMAGE_SOURCES &&
-	    authorize(api->caller, VERB_WRITE, download_policy_kind.name, NULL))
+	if (doc && authorize(api->caller, VERB_WRITE, download_policy_kind.name, NULL))
 		note_read(&download_policy_kind, doc, &policy);
 	else
 		(void)kind_load(api, &download_policy_ops, DOWNLOAD_POLICY_NAME, &policy);

@@ -134,7 +134,6 @@ static int begin_download(struct api *api, const struct apply_places *places, co
 		job.spec = (struct message_bin){packed.data, packed.len};
 		scope_enter(api, PROJECT_DEFAULT, c);
 		change_add(c, &command_job_create_type, &job);
-		change_require_level(c, FEATURE_IMAGE_SOURCES);
 	}
 	buf_free(&packed);
 	return err_set(e, PROTO_E_NOT_YET, "its download is starting");
@@ -168,12 +167,7 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct finding f = examine(plan->api, source);
 	struct err e = {0};
 
-	if (strncmp(source->url, HUB_URL_PREFIX, strlen(HUB_URL_PREFIX)) == 0 &&
-	    store_level(plan->api->store) < FEATURE_HUB_IDENTITY)
-		return mistake_in(m, NULL, "url",
-				  "a download from the hub requires cluster feature level %d: finish the upgrade",
-				  FEATURE_HUB_IDENTITY);
-	if (f.state == SOURCE_READY || store_level(plan->api->store) < FEATURE_IMAGE_SOURCES ||
+	if (f.state == SOURCE_READY ||
 	    (old && strcmp(old->sha256, source->sha256) == 0 && strcmp(old->url, source->url) == 0))
 		return 0;
 	if (f.image.name[0])
@@ -303,7 +297,7 @@ static bool step(struct api *api)
 
 	if (!node_leads(api->node))
 		change_free(&state->wanted);
-	if (state->is_proposing || !node_is_settled(api->node) || store_level(api->store) < FEATURE_IMAGE_SOURCES)
+	if (state->is_proposing || !node_is_settled(api->node))
 		return false;
 	if ((state->wanted.n_bodies > 0 && propose(api, state->wanted_by, &state->wanted)) ||
 	    clock_boottime() < state->next_step)

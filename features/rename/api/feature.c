@@ -152,7 +152,6 @@ static int rename_vm(struct api *api, const struct msgpack_object *params, struc
 
 	if (rc < 0)
 		return rc;
-	change_require_level(c, FEATURE_RENAME);
 	if (!store_vm(api->store, rename.name, &vm) || vm.is_export) {
 		/* The store refuses this, unless it is the repetition of a request that has renamed the VM. */
 		change_add(c, &command_vm_rename_type, &rename);
@@ -185,7 +184,6 @@ static int rename_standby(struct api *api, const struct msgpack_object *params, 
 		return not_found(rename.name, e);
 	if (node_find_vm(api->node, rename.to))
 		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists", rename.to);
-	change_require_level(c, FEATURE_SITE_NOTES);
 	return add_renaming(api, &rename, &vm, !unpack_key(params, "is_replaced"), c, e);
 }
 
@@ -222,7 +220,6 @@ static int set_volume_aside(struct api *api, const struct msgpack_object *params
 	memcpy(rename.id, v.id, sizeof rename.id);
 	rename.version = v.version;
 	change_add(c, &command_volume_rename_type, &rename);
-	change_require_level(c, FEATURE_UNDELETE);
 	effect_add(c->effects, EFFECT_MOVE, "volume", name, "is renamed to %s", rename.to);
 	pack_map(&p);
 	pack_kv_str(&p, "to", rename.to);
@@ -239,13 +236,13 @@ static int pack_index(struct api *api, const struct msgpack_object *, struct pac
 }
 
 static const struct param params_rename[] = {
-	{"name", PARAM_STRING, "a stopped VM", .required = true, .level = FEATURE_RENAME},
+	{"name", PARAM_STRING, "a stopped VM", .required = true},
 	{"to", PARAM_STRING, "its new name", .required = true},
 	{0},
 };
 
 static const struct param params_set_aside[] = {
-	{"name", PARAM_STRING, "a volume that a deleted VM has left", .required = true, .level = FEATURE_UNDELETE},
+	{"name", PARAM_STRING, "a volume that a deleted VM has left", .required = true},
 	{0},
 };
 

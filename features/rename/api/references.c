@@ -193,9 +193,6 @@ static int follow(struct api *api, const struct vm_field *f, const struct resour
 				  describe(api, key, object), w->rename->to, f->path);
 	if (!w->has_old)
 		return 0;
-	if (is_plan && store_level(api->store) < FEATURE_SITE_NOTES)
-		return err_set(e, PROTO_E_CONFLICT, "%s lists VM '%s'; finish the upgrade first",
-			       describe(api, key, object), w->rename->name);
 	if (f->refusal)
 		return err_set(e, PROTO_E_CONFLICT, "%s lists VM '%s' in %s: %s", describe(api, key, object),
 			       w->rename->name, f->path, f->refusal);

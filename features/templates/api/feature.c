@@ -134,13 +134,12 @@ static int capture(struct api *api, const struct msgpack_object *params, struct 
 	r.job.spec = (struct message_bin){spec.data, spec.len};
 	scope_enter(api, r.project, c);
 	change_add(c, &command_job_create_type, &r.job);
-	change_require_level(c, FEATURE_DISK_IMAGES);
 	buf_free(&spec);
 	return 0;
 }
 
 static const struct param params_capture[] = {
-	{"name", PARAM_STRING, "the name of the new image", .required = true, .level = FEATURE_DISK_IMAGES},
+	{"name", PARAM_STRING, "the name of the new image", .required = true},
 	{"vm", PARAM_STRING, "a stopped VM, whose project owns the image", .required = true},
 	{"disk", PARAM_STRING, .help = "the name of its disk; default: the first"},
 	{"copies", PARAM_INTEGER, .help = "the number of nodes that store the image"},

@@ -169,7 +169,6 @@ int method_vm_erase(struct api *api, const struct msgpack_object *params, struct
 	bool cancels = false;
 	int rc;
 
-	change_require_level(c, FEATURE_UNDELETE);
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	(void)unpack_bool(unpack_key(params, "cancel"), &cancels);
 	o.live = cancels ? NULL : find_live(api, name);

@@ -78,7 +78,7 @@ static void proposed_cb(void *ctx, int status, const struct store_result *result
 static bool erase(struct api *api, const struct deleted_vm *vm, struct eraser *eraser)
 {
 	const struct resource_key key = resource_key("deleted-vm", vm->spec.name);
-	struct change c = {.level = FEATURE_UNDELETE};
+	struct change c = {0};
 	struct command_vm_erasure done = {0};
 
 	add_volumes(api, vm, &c);

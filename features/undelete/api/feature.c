@@ -5,15 +5,14 @@
 static const struct param params_deleted[] = {{0}};
 
 static const struct param params_undelete[] = {
-	{"name", PARAM_STRING, "the name or UUID of a deleted VM", .required = true, .level = FEATURE_UNDELETE},
+	{"name", PARAM_STRING, "the name or UUID of a deleted VM", .required = true},
 	{"no_start", PARAM_BOOLEAN, .help = "leave it stopped, even if it was running"},
 	{"without", PARAM_ARRAY, .help = "what to leave out: addresses, networks, cdrom, passthrough or placement"},
 	{0},
 };
 
 static const struct param params_erase[] = {
-	{"name", PARAM_STRING, "the name or UUID of a VM, which may be deleted already", .required = true,
-	 .level = FEATURE_UNDELETE},
+	{"name", PARAM_STRING, "the name or UUID of a VM, which may be deleted already", .required = true},
 	{"after_sec", PARAM_INTEGER, .help = "the time in which it can be undeleted; the default is a day"},
 	{"volumes", PARAM_ARRAY, .help = "the names of the volumes to erase; the default is all its disks"},
 	{"snapshots", PARAM_BOOLEAN,

@@ -118,7 +118,7 @@ int method_vm_deleted(struct api *api, const struct msgpack_object *, struct lis
 
 	if (!l->after[0]) {
 		pack_map(&l->p);
-		pack_kv_bool(&l->p, "available", store_level(api->store) >= FEATURE_UNDELETE);
+		pack_kv_bool(&l->p, "available", true);
 		pack_key(&l->p, "vms");
 		pack_array(&l->p);
 	}

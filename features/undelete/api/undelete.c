@@ -259,7 +259,6 @@ int method_vm_undelete(struct api *api, const struct msgpack_object *params, str
 	bool stays_stopped = false;
 	int rc;
 
-	change_require_level(c, FEATURE_UNDELETE);
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	(void)unpack_bool(unpack_key(params, "no_start"), &stays_stopped);
 	rc = deleted_find(api, name, &r.vm, e);
