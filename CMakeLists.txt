@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-cmake_minimum_required(VERSION 3.25)
-project(kedge VERSION 0.12.0 LANGUAGES C)
+cmake_minimum_required(VERSION 3.25...4.4) # Debian 12 builds its package with 3.25
+include(deploy/cmake/compiler.cmake)
+project(kedge VERSION 0.13.0 LANGUAGES C)
+kedge_check_compiler()
 
 set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)

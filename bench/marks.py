@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A guest's write rate while a view is open, and its pause at a mark, with two replicas.
 

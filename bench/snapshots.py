@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The time and space of snapshots, rollbacks and clones by reflinks, compared with qcow2, and a guest's pause.
 

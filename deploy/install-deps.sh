@@ -5,7 +5,7 @@
 #   build     compiler, CMake, the -dev packages
 #   run       libvirt with the embedded QEMU driver, QEMU, the tools for images and containers, the parts of the quickstart
 #   test-basic  what tests/run.sh needs without options; test includes it
-#   test      clang, pmccabe, python3 and the foreign tools that the tests set against ours
+#   test      clang 22 and its linters, pmccabe, and the foreign tools that the tests set against ours
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   release   what deploy/release/release.sh needs besides Go; only if it is named
@@ -24,21 +24,19 @@ sets=("$@")
 [ ${#sets[@]} -gt 0 ] || sets=(build run test package machines lint)
 
 . /etc/os-release
-installer=${VERSION_ID:-13} linters=(clang-format-19 clang-tidy-19)
-if [ "${VERSION_CODENAME:-}" = forky ]; then # has no number or installer of its own until its release
-	VERSION_ID=14 linters=()
-fi
+installer=${VERSION_ID:-13}
+[ "${VERSION_CODENAME:-}" != forky ] || VERSION_ID=14 # has no number or installer of its own until its release
 case "${VERSION_ID:-}" in
-12) backports=bookworm-backports msgpack=libmsgpack-dev ;;
-13 | 14) backports='' msgpack=libmsgpack-c-dev ;;
+12) backports=bookworm-backports msgpack=libmsgpack-dev compiler=clang-19 ;; # its GCC 12 lacks C23
+13 | 14) backports='' msgpack=libmsgpack-c-dev compiler=gcc ;;
 *)
 	echo "install-deps: Debian ${VERSION_ID:-?} is not supported: use Debian 12, 13 or 14" >&2
 	exit 1
 	;;
 esac
 
-build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev "$msgpack"
-	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libxxhash-dev libgnutls28-dev zlib1g-dev
+build_packages=(build-essential "$compiler" cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev
+	"$msgpack" libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libxxhash-dev libgnutls28-dev zlib1g-dev
 	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libext2fs-dev libseccomp-dev libqrencode-dev
 	libwebsockets-dev libssl-dev nettle-dev libnbd-dev libnfs-dev libsmbclient-dev libzstd-dev libp11-kit-dev libjose-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev cmark-gfm esbuild node-xterm novnc python3)
@@ -48,13 +46,13 @@ build_backports=(libraft-dev libvirt-dev python3-virt-firmware)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
 	ovmf swtpm swtpm-tools tzdata ca-certificates zstd bzip2 jq e2fsprogs skopeo bubblewrap slirp4netns mount)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
-basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-websocket python3-jsonschema python3-libnbd
-	python3-selenium openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic
+# The tests' own Python modules are in tests/requirements.txt. python3-yaml is for the host image's programs.
+basic_test_packages=(python3-yaml openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic
 	wireguard-tools wireguard-go curl zstd lzop bzip2 btrfs-progs oathtool zbar-tools)
-test_packages=("${basic_test_packages[@]}" ccache clang clang-format "${linters[@]}" pmccabe python3 openssh-server
+test_packages=("${basic_test_packages[@]}" ccache clang-22 clang-format-22 clang-tidy-22 pmccabe python3 openssh-server
 	gnupg iproute2 openapi-specification fio xfsprogs fdisk libfuse3-dev
-	libclang-rt-dev lld llvm shellcheck flake8 mypy zsh prometheus nut-server nut-client
-	"debian-installer-$installer-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
+	libclang-rt-22-dev lld-22 llvm-22 shellcheck zsh prometheus nut-server nut-client
+	"debian-installer-$installer-netboot-amd64" xorriso mtools gvncviewer tesseract-ocr
 	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils nfs-ganesha nfs-ganesha-vfs rpcbind
@@ -62,8 +60,6 @@ test_packages=("${basic_test_packages[@]}" ccache clang clang-format "${linters[
 	bc bison flex libelf-dev lz4 syslinux syslinux-common dropbear-bin)
 kubernetes_packages=(golang-go e2fsprogs mount python3 xfsprogs)
 terraform_packages=(golang-go zip)
-# A test builds the provider of 0.11.0 from these.
-test_packages+=(golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev golang-github-vmihailenco-msgpack.v5-dev)
 vcsim_packages=(golang-go golang-github-vmware-govmomi-dev)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)

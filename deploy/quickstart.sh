@@ -131,7 +131,8 @@ build() {
 	say "checking required packages"
 	"$source_dir/deploy/install-deps.sh" build run
 	say "building (several minutes the first time)"
-	quiet configure cmake -S "$source_dir" --preset release
+	# The settings of the preset "release", which requires newer tools than Debian's.
+	quiet configure cmake -S "$source_dir" -B "$bin" -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE='-O2 -g'
 	if [ -t 1 ]; then
 		cmake --build "$bin" --target product
 	else

@@ -26,6 +26,7 @@ PACKAGES = ["ansible-core==2.19.15", "ansible-lint==26.11.1"]  # Debian 13 has a
 LINTER = cache.DIRECTORY + "/" + "-".join(PACKAGES).replace("==", "-")
 ANSIBLE_TEST = "/usr/lib/python3/dist-packages/ansible_test"
 SANITY = ANSIBLE_TEST + "/_util/controller/sanity"
+VERSION = subprocess.check_output(ROOT + "/deploy/release/version.sh", text=True).strip()
 PLACE = "/ansible_collections/kedge/kedge"
 MODULE = "plugins/modules/resource.py"
 PLUGINS = {MODULE: "module", "plugins/modules/wait_for_cluster.py": "module", "plugins/inventory/vms.py": "inventory"}
@@ -91,7 +92,7 @@ def validate_modules(copy: str) -> list[str]:
     folder, found = SANITY + "/validate-modules", []
     for path, kind in PLUGINS.items():
         found += tool(copy, folder + "/validate.py", "--arg-spec", "--plugin-type", kind, "--collection-version",
-                      "0.12.0", "--collection", "ansible_collections/kedge/kedge", path,
+                      VERSION, "--collection", "ansible_collections/kedge/kedge", path,
                       PYTHONPATH=folder + ":" + home_of(copy))
     return [line for line in found if "missing-gplv3-license" not in line]
 
@@ -121,7 +122,7 @@ def pylint(copy: str) -> list[str]:
     plugin_path = copy + "/plugins/"
     return tool(copy, "-m", "pylint", "--score=n", "--reports=n", "--max-line-length=160", "--max-complexity=20",
                 "--rcfile=" + rules, "--load-plugins=" + ",".join(sorted(plugins | {"pylint.extensions.mccabe"})),
-                *PLUGINS, "--collection-name=kedge.kedge", "--collection-version=0.12.0",
+                *PLUGINS, "--collection-name=kedge.kedge", "--collection-version=" + VERSION,
                 PYTHONPATH=folder + ":" + home_of(copy), PYLINTHOME=home_of(copy) + "/pylint",
                 ANSIBLE_TEST_MODULES_PATH=plugin_path + "modules/",
                 ANSIBLE_TEST_MODULE_UTILS_PATH=plugin_path + "module_utils/")

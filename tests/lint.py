@@ -23,8 +23,10 @@ import lint_cache
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
-CLANG_TIDY = "clang-tidy-19"  # Debian 12 and 13 both have it; each release has other checks
-FLAKE8 = ["/usr/bin/python3", "-m", "flake8"]
+CLANG_TIDY = "clang-tidy-22"  # each release has other checks
+PYTHON = ROOT + "/build/python/bin/python3"  # tests/run.sh makes it
+DEBIAN_PYTHON = "3.11"  # of Debian 12, which runs the scripts outside tests/ and bench/
+FLAKE8 = [PYTHON, "-m", "flake8"]
 GO = ROOT + "/deploy/go/go.sh"
 EXIT_NO_GO = 69
 IS_SLOW, FILES = "--slow" in sys.argv, [word for word in sys.argv[1:] if word != "--slow"]
@@ -61,8 +63,8 @@ TOOLS = [
          "int main()\n{\n\tint unused;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
     Tool("flake8", ".py", True, [*FLAKE8, "--max-line-length=120"], "import os\n"),
-    Tool("mypy", ".py", False, ["/usr/bin/python3", "-m", "mypy", "--strict", "--follow-imports=silent",
-                                "--cache-dir=build/mypy"], "x: int = ''\n"),
+    Tool("mypy", ".py", False, [PYTHON, "-m", "mypy", "--strict", "--follow-imports=silent", "--cache-dir=build/mypy"],
+         "x: int = ''\n"),
     # Only --strict rejects this sample.
     Tool("tsc", ".ts", False, ["tsc", *tsc_flags()], "const x: number = null;\n"),
     Tool("tsc for JavaScript", ".mjs", True, ["tsc", "--allowJs", "--checkJs", "--noEmit", "--noUnusedLocals",
@@ -146,10 +148,22 @@ def module_findings(argv, paths):
     return "".join(complaint(run(*each)) for each in sorted(set(map(command, paths))))
 
 
+def type_findings(argv, paths):
+    benchmarks = [path for path in paths if path.startswith("bench/")]
+    # mypy refuses two scripts without a suffix, and each needs the modules that it imports.
+    scripts = [path for path in paths if not path.endswith(".py")]
+    # The directory of Ansible's modules has a resource.py, which would hide Python's from the other files.
+    modules = [path for path in paths if path.startswith("deploy/ansible/plugins/modules/")]
+    others = [path for path in paths if path not in benchmarks + scripts + modules]
+    groups = [[*others, script] for script in scripts] or [others]
+    commands = [[*argv, "--python-version=" + DEBIAN_PYTHON, *group] for group in [*groups, modules] if group]
+    return "".join(complaint(run(*command)) for command in commands + [[*argv, *benchmarks]] * bool(benchmarks))
+
+
 def findings(tool, paths, all_paths):
     """Empty if the tool accepts @paths."""
     if not shutil.which(tool.argv[0]):
-        return "not installed: add it to deploy/install-deps.sh"
+        return "%s is missing: tests/run.sh lint installs it" % tool.argv[0]
     if not FILES and not rejects_sample(tool):
         return "accepted a faulty sample"
     if tool.name == "clang-tidy":
@@ -163,13 +177,7 @@ def findings(tool, paths, all_paths):
         return cached_findings(tool.argv, paths, lint_cache.standalone_keys(FLAKE8, tool.argv, ROOT, paths, ()), 40)
     if tool.argv[0] == GO:
         return module_findings(tool.argv, paths)
-    # mypy refuses two scripts without a suffix, and each needs the modules that it imports.
-    scripts = [path for path in paths if tool.name == "mypy" and not path.endswith(".py")]
-    # The directory of Ansible's modules has a resource.py, which would hide Python's from the other files.
-    modules = [path for path in paths if tool.name == "mypy" and path.startswith("deploy/ansible/plugins/modules/")]
-    others = [path for path in paths if path not in scripts + modules]
-    groups = [[*others, script] for script in scripts] or [others]
-    return "".join(complaint(run(*tool.argv, *group)) for group in [*groups, modules] if group)
+    return type_findings(tool.argv, paths) if tool.name == "mypy" else complaint(run(*tool.argv, *paths))
 
 
 def suffix_of(path):

@@ -70,7 +70,8 @@ class Relays:
     def between(self, address):
         host, port = address.split(":")
         listener = socket.create_server(("127.0.0.1", 0))
-        p = multiprocessing.Process(target=relay, args=(listener, (host, int(port)), ONE_WAY_S), daemon=True)
+        p = multiprocessing.get_context("fork").Process(target=relay, args=(listener, (host, int(port)), ONE_WAY_S),
+                                                        daemon=True)
         p.start()
         self.processes.append(p)
         ours = "127.0.0.1:%d" % listener.getsockname()[1]

@@ -173,7 +173,8 @@ def loopback(size):
     """One TCP stream on loopback, in MB/s."""
     total = 4 * size * MIB
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        sender = multiprocessing.Process(target=send_all, args=(listener.getsockname()[1], total), daemon=True)
+        sender = multiprocessing.get_context("fork").Process(target=send_all, args=(listener.getsockname()[1], total),
+                                                             daemon=True)
         sender.start()
         got, room = 0, bytearray(MIB)
         with listener.accept()[0] as s:

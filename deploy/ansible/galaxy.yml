@@ -1,7 +1,7 @@
 ---
 namespace: kedge
 name: kedge
-version: 0.12.0
+version: 0.13.0
 readme: README.md
 authors: [Kedge developers]
 description: Kedge clusters from Ansible. Installs the nodes, looks after VMs and volumes, lists the VMs as an inventory.

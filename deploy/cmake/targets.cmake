@@ -12,9 +12,6 @@ target_compile_options(kedge_flags INTERFACE -Wall -Wextra -Wvla -Wshadow -Wstri
 if(KEDGE_SANITIZE)
   target_compile_definitions(kedge_flags INTERFACE KEDGE_SANITIZED)
   target_compile_options(kedge_flags INTERFACE -fsanitize=${KEDGE_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
-  if(NOT KEDGE_FUZZ) # tests/runner/sanitized.sh judges these reports
-    target_compile_options(kedge_flags INTERFACE -fsanitize-recover=pointer-overflow)
-  endif()
   target_link_options(kedge_flags INTERFACE -fsanitize=${KEDGE_SANITIZE})
 endif()
 if(KEDGE_FUZZ) # what fuzzers call must say which way it went

@@ -4,9 +4,9 @@
 #
 # usage: deploy/release/version.sh [--debian | --semantic]
 #
-#   (no option)   the release in CMakeLists.txt: 0.12.0
-#   --debian      the release, and the time and ID of the commit, so that APT orders builds: 0.12.0-20270105121300.g1a2b3c4
-#   --semantic    the release if the commit has its tag, and otherwise a pre-release: 0.12.0-dev.20270105121300.g1a2b3c4
+#   (no option)   the release in CMakeLists.txt: 0.13.0
+#   --debian      the release, and the time and ID of the commit, so that APT orders builds: 0.13.0-20270105121300.g1a2b3c4
+#   --semantic    the release if the commit has its tag, and otherwise a pre-release: 0.13.0-dev.20270105121300.g1a2b3c4
 #
 # Sources without Git history have the time 1 and no ID.
 set -eu

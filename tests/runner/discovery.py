@@ -79,7 +79,7 @@ def names_only_guestless(test_class):
 def sanitized(step):
     """@step on the ASan build. LeakSanitizer is off: it must trace its process, which the confined helpers forbid."""
     return dataclasses.replace(
-        step, argv=["tests/runner/sanitized.sh", "--allow-null-plus-zero", *step.argv], is_sanitized=True,
+        step, argv=["tests/runner/sanitized.sh", *step.argv], is_sanitized=True,
         needs=tuple("build-asan" if name == "build" else name for name in step.needs),
         env={**step.env, "KEDGE_BUILD": os.path.abspath("build/unit"), "ASAN_OPTIONS": "detect_leaks=0"})
 

@@ -17,6 +17,7 @@ import zlib
 import budget
 import discovery
 import due
+import environment
 import plan
 import recorder
 import report
@@ -126,15 +127,18 @@ def omissions(args, known):
     return ["%d %s (tests/run.sh --%s)" % group for group in groups if group[0] and not args.words]
 
 
-def prepare(args):
+def install(args):
+    """Installs what is missing, and starts the runner again in its environment. It returns only after a failure."""
     sets = ["build", "run", "test-basic"] if args.is_default else []
-    if not args.no_install and subprocess.call(["deploy/install-deps.sh", *sets]) != 0:
-        return False
+    if (args.no_install or subprocess.call(["deploy/install-deps.sh", *sets]) == 0) and environment.make():
+        environment.enter(*sys.argv)
+
+
+def prepare(args):
     os.environ["KEDGE_BUILD"] = os.path.abspath("build/" + args.preset)
     if shutil.which("ccache") and not args.is_default:  # another compiler command would repeat the quickstart's build
         os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(), CCACHE_NOHASHDIR="1")
     os.makedirs(report.LOGS, exist_ok=True)
-    return True
 
 
 def interrupted(number, _frame):
@@ -237,10 +241,12 @@ def main():
     args = arguments()
     if os.geteuid() != 0 and not args.list:
         sys.exit("run.sh: the tests create namespaces and start QEMU: run them as root")
-    if not args.list and not prepare(args):
+    if not args.list and not environment.is_entered():
+        install(args)
         print("0 passed, 1 failed")
         return 1
     if not args.list:
+        prepare(args)
         keep_seed(args)
     known = known_steps(args)
     try:

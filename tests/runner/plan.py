@@ -65,6 +65,8 @@ def setup(name, *argv, lane="fetch", weight=FIRST, cold_s=60, **options):
 def build(name, preset, *targets, weight=FIRST, cold_s=660):
     """The package is built as users build it, and the test programs are then added to its build directory."""
     first = 'deploy/package.sh --werror --build-dir "build/$0"' if preset == PACKAGE else 'cmake --preset "$0"'
+    if preset == "release":  # the quickstart's build is reused, with its compiler
+        first = "{ [ -e build/release/build.ninja ] || %s; }" % first
     return setup(name, "sh", "-c", first + ' && cmake --build "build/$0" --target "$@"', preset, *(targets or ["all"]),
                  lane="build", weight=weight, cold_s=cold_s)
 

@@ -339,20 +339,20 @@ class Ci(Case):
         self.assertRegex(done.stdout, r"(?s)caught: .*\n1 passed")
 
     def test_sanitizer_report_of_an_ignored_child_fails(self):
-        subprocess.run(["clang", "-fsanitize=address,undefined", "-x", "c", "-", "-o", self.dir + "/add"], check=True,
-                       input=b"int main(int n, char **v) { return n + 2147483646 == 0; }")
+        subprocess.run(["clang-22", "-fsanitize=address,undefined", "-x", "c", "-", "-o", self.dir + "/add"],
+                       check=True, input=b"int main(int n, char **v) { return n + 2147483646 == 0; }")
         for argument, failed in (("", 0), ("overflow", 1)):
             with open(self.dir + "/CTestTestfile.cmake", "w", encoding="utf-8") as f:
                 f.write('add_test(t sh -c "./add %s; true")\n' % argument)
             step = Step("unit", [os.path.join(harness.ROOT, "tests/runner/unit.sh"), self.dir])
             self.assertEqual(self.run_steps(step)["unit"].failed, failed)
 
-    def test_only_null_plus_zero_can_be_allowed(self):
-        subprocess.run(["clang", "-fsanitize=undefined", "-x", "c", "-", "-o", self.dir + "/add"], check=True,
+    def test_only_zero_may_be_added_to_null(self):
+        subprocess.run(["clang-22", "-fsanitize=undefined", "-x", "c", "-", "-o", self.dir + "/add"], check=True,
                        input=b"int main(int n, char **v) { char *p = 0; p += n - 1; return 0; }")
         script = os.path.join(harness.ROOT, "tests/runner/sanitized.sh")
         for argument, status in (([], 0), (["one"], 1)):
-            argv = [script, "--allow-null-plus-zero", self.dir + "/add", *argument]
+            argv = [script, self.dir + "/add", *argument]
             self.assertEqual(subprocess.run(argv, capture_output=True, check=False).returncode, status)
 
 

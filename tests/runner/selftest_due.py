@@ -20,7 +20,8 @@ def make(name, script, options):
 steps = [make(*eval(text)) for text in sys.argv[1:end]]
 plan.everything = lambda *_: steps
 plan.MORE_CORES = {"large": (100000, "it is large")}
-sys.argv[1:] = ["--no-install", *sys.argv[end + 1:]]
+main.environment.is_entered = lambda: True
+sys.argv[1:] = sys.argv[end + 1:]
 sys.exit(main.main())
 """
 PASS = "echo 1 passed, 0 failed"

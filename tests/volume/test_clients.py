@@ -10,12 +10,7 @@ import subprocess
 import sys
 import threading
 
-try:
-    import nbd
-except ImportError:  # it belongs to the system's own interpreter
-    if sys.executable == "/usr/bin/python3":
-        raise
-    os.execv("/usr/bin/python3", ["/usr/bin/python3", *sys.argv])
+import nbd
 
 from engines import timeout_for, wait_for
 from load import MIB, LoadedCase

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """V50 to V53 on real engines, one on XFS and one on Btrfs."""
 import concurrent.futures

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Marks and views of real engines (B1 to B8): a point equals the disks at its mark, and no guest waits for a reader."""
 import errno

@@ -27,7 +27,7 @@ def identities():
 def command(argv, directories, variables):
     """@argv in a sandbox that also sees @directories."""
     shown = ["/usr", *("/etc/" + name for name in ETC), harness.ROOT + "/tests", harness.ROOT + "/features",
-             harness.BUILD, *directories]
+             harness.BUILD, sys.base_prefix, sys.prefix, *directories]
     environment = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/tmp", "KEDGE_BUILD": harness.BUILD,
                    "KEDGE_TEST_OUTSIDE": " ".join(identities()), **variables}
     parents = sorted({str(parent) for path in shown for parent in pathlib.Path(path).parents} - {"/", "/tmp"})

@@ -17,8 +17,8 @@ awk 'BEGIN {
 	print ".globl md5_sines; md5_sines:"
 	for (i = 1; i <= 64; i++) printf ".long %.0f\n", int((sin(i) < 0 ? -sin(i) : sin(i)) * 2 ^ 32)
 }' >sines.s
-gcc -m32 -march=i686 -mregparm=3 -Os -Wall -Wextra -Werror -ffreestanding -fno-pic -fno-stack-protector \
-	-fcf-protection=none -I"$here/../../.." -c "$here"/*.[cS] sines.s
+gcc -std=gnu23 -m32 -march=i686 -mregparm=3 -Os -Wall -Wextra -Werror -ffreestanding -fno-pic \
+	-fno-stack-protector -fcf-protection=none -I"$here/../../.." -c "$here"/*.[cS] sines.s
 ld -m elf_i386 -T "$here/guest.ld" --oformat binary -o vmlinuz.new ./*.o
 mv vmlinuz.new vmlinuz
 rm ./*.o sines.s

@@ -1,0 +1,28 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# Installs the GCC, CMake and Python that the tests require into build/tools, from conda-forge. tests/run.sh finds
+# them there. For the presets, put build/tools/bin first in PATH.
+#
+# usage: tests/install-tools.sh      needs micromamba
+set -eu
+cd "$(dirname "$0")/.."
+tools=$PWD/build/tools
+prefix=$tools/conda
+if ! command -v micromamba >/dev/null; then
+	echo "install-tools: micromamba is missing: install it, or get GCC 16, CMake 4.4 and Python 3.15 in another way" >&2
+	exit 1
+fi
+rm -rf "$tools"
+micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge \
+	gcc_impl_linux-64=16 gxx_impl_linux-64=16 cmake=4.4 "python=$(cat .python-version)"
+
+# Only these programs go into PATH, and the compilers use Debian's headers and libraries in place of conda-forge's.
+mkdir "$tools/bin.new"
+cd "$tools/bin.new"
+for name in cc gcc c++ g++; do
+	printf '#!/bin/sh\nexec "%s" --sysroot=/ "$@"\n' "$prefix/bin/x86_64-conda-linux-gnu-$name" >"$name"
+	chmod +x "$name"
+done
+ln -s "$prefix/bin/x86_64-conda-linux-gnu-gcov" gcov
+ln -s "$prefix/bin/cmake" "$prefix/bin/ctest" "$prefix/bin/python$(cat "$tools/../../.python-version")" .
+mv "$tools/bin.new" "$tools/bin"
