@@ -91,7 +91,7 @@ struct engine_row {
 	struct message_bin members; /* struct engine_member, one after the other, at most ENGINE_REPLICAS_MAX */
 	uint64_t grow_to;           /* bytes to make room for, then to say in `opened`; 0: none */
 	char vm[NAME_BYTES_MAX];    /* whose disk it is, no other guest may open it; "": nobody's, or an export */
-	bool has_seals;             /* the cluster's level knows them */
+	bool has_seals;             /* always true; an engine of 0.12 reads it */
 	uint64_t seal;              /* the name of this node's, as the store has it */
 	uint32_t seal_state;        /* enum engine_seal */
 	bool standby;               /* the VM is migrating to this node (V38) */
@@ -99,12 +99,12 @@ struct engine_row {
 	struct message_bin key;    /* ENGINE_KEY_BYTES if @encrypted */
 	bool disputed;             /* it has undecided blocks (V42) */
 	uint64_t damaged;          /* the recorded engine_damage.nodes */
-	bool has_checksums;        /* the cluster's level allows them */
+	bool has_checksums;        /* always true; an engine of 0.12 reads it */
 	char pool[NAME_BYTES_MAX]; /* of the replica here, as the store has it */
 	char wanted_pool[NAME_BYTES_MAX];
 	uint32_t forgotten_from;  /* V58: the first epoch that the state lacked when kedged started; 0: no check */
 	bool awaits_cold;         /* V58: a replica that is in sync must begin a new incarnation */
-	struct message_bin label; /* from replica_label_encode(); empty below FEATURE_POOL_IMPORT */
+	struct message_bin label; /* from replica_label_encode() */
 	uint64_t aside;           /* V79: the nodes whose replicas are set aside; may change within a version */
 	uint32_t fetch;           /* enum fetch_stage */
 	uint64_t client_size;     /* R1: what follows is hidden from clients; 0: nothing is */
@@ -127,13 +127,11 @@ struct engine_member {
 struct engine_about {
 	char version[64];
 	bool leaving;
-	bool has_views;      /* it supports ENGINE_VIEW */
-	bool has_encryption; /* an older engine would ignore engine_row.encrypted, and store plaintext */
-	bool has_fetch;      /* an older engine would serve zeroes for absent blocks */
+	bool has_views, has_encryption, has_fetch; /* always true; a kedged of 0.12 reads them */
 };
 
 /* The replica here was given up by commit: close it, erase its files, then say ENGINE_DROPPED. Also where there are
- * none (any more). As ENGINE_SET_ASIDE, which an earlier engine ignores, the files get another name instead (V73). */
+ * none (any more). As ENGINE_SET_ASIDE, the files get another name instead (V73). */
 struct engine_drop {
 	char id[VOLUME_NAME_ID];
 };
@@ -165,7 +163,7 @@ struct engine_echo {
 
 /* What the engine found in a replica's files when it opened them (V36). */
 struct engine_found {
-	bool known; /* false: reported by an older release */
+	bool known; /* false in log entries that lack these fields */
 	uint32_t active_epoch, promised_epoch;
 	uint64_t closed_incarnation, closed_seal; /* of the previous opening if it ended in order, else 0 */
 };
@@ -211,7 +209,7 @@ struct engine_latency {
 /* The requests of clients, since this node began to lead the volume. */
 struct engine_traffic {
 	uint64_t read_bytes, written_bytes, reads, writes;
-	bool is_timed; /* false from earlier releases, which lack the rest */
+	bool is_timed; /* the rest is valid */
 	struct engine_latency read, write, flush;
 	uint64_t awaited_us; /* as in struct engine_peer, for the replica here */
 	uint64_t last_at;    /* when the last one arrived, by clock_boottime() */

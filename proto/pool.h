@@ -32,13 +32,12 @@ struct engine_pool {
 	uint32_t errors;             /* bad blocks and failed writes, if one is recent or the pool is failing */
 	uint32_t n_unused;           /* directories of replicas that no volume uses */
 	char unused[NAME_BYTES_MAX]; /* the first of them */
-	uint64_t identity; /* of the disk that was mounted last; 0: none, or the engine is older and counts errors
-			      itself */
+	uint64_t identity;           /* of the disk that was mounted last; 0: none */
 };
 
-/* All named pools of a node. Never sent by an engine that has had neither those nor unused files. From
- * FEATURE_POOL_NOTES, kedged answers with an empty one if its state is current, and it has sent all rows. From
- * FEATURE_POOL_IMPORT, each engine gets one such answer unasked. */
+/* All named pools of a node. Never sent by an engine that has had neither those nor unused files. kedged
+ * answers with an empty one if its state is current, and it has sent all rows. Each engine gets one such answer
+ * unasked. */
 struct engine_pools {
 	struct message_bin pools; /* struct engine_pool, one after the other, and then struct unused_files */
 	uint64_t owner;           /* in the answer: replica_label_owner() for this node, or 0 */

@@ -179,8 +179,6 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 	if (r->standby != v->agent.standby)
 		v->agent.next_status = 0;
 	v->agent.standby = r->standby;
-	v->agent.has_seals = r->has_seals;
-	v->agent.has_checksums = r->has_checksums;
 	v->agent.forgotten_from = r->forgotten_from;
 	v->agent.awaits_cold = r->awaits_cold;
 	v->agent.seal = r->seal;

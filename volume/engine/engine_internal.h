@@ -63,11 +63,9 @@ struct vol_agent {
 	uint64_t size;                   /* likewise; 0: not yet */
 	uint64_t size_known;             /* to clients that are connected */
 	char problem[REASON_BYTES_MAX];
-	bool has_seals;          /* as in the last row */
-	uint64_t seal;           /* likewise */
+	uint64_t seal;           /* as in the last row */
 	bool is_accepted;        /* likewise: a copy with that seal goes on */
 	bool standby;            /* likewise */
-	bool has_checksums;      /* likewise */
 	uint32_t forgotten_from; /* likewise */
 	bool awaits_cold;        /* likewise */
 	uint64_t aside;          /* likewise */
@@ -83,7 +81,7 @@ struct vol_seal {
 	uint64_t name;           /* 0: none */
 	uint32_t state;          /* enum engine_seal */
 	int watch;               /* of `data`, while it is whole */
-	bool is_stored;          /* the store knows this opening, or knew no seals when it began */
+	bool is_stored;          /* the store knows this opening */
 	struct volume_copy copy; /* ENGINE_SEAL_COPIED */
 };
 
@@ -337,9 +335,8 @@ bool vol_write_back(void *vol);
 void vol_io_begin(struct vol *v, struct volume_io *io, disk_io_done done, void *ctx);
 
 /* engine_sums.c */
-bool checksums_are_wanted(const struct vol *v);
 /* [worker] While @r is being opened. @ret is untouched if it has none. */
-int checksums_open(const struct vol *v, struct volume_replica *r, bool are_wanted, struct sums **ret, struct err *e);
+int checksums_open(const struct vol *v, struct volume_replica *r, struct sums **ret, struct err *e);
 void checksums_attach(struct vol *v, struct sums *sums);
 void checksums_turn(struct vol *v, usec_t now);
 bool checksums_close(struct vol *v);             /* false: call it again when the volume has no job */

@@ -147,7 +147,7 @@ void seal_row(struct vol *v)
 {
 	bool is_same = v->agent.seal == v->seal.name;
 
-	v->seal.is_stored |= is_same || !v->agent.has_seals;
+	v->seal.is_stored |= is_same;
 	if (v->step == VOL_FAILED && is_same && v->agent.is_accepted)
 		v->again = 0;
 }

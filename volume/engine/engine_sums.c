@@ -21,17 +21,12 @@ struct sums_job {
 	uint64_t size;
 };
 
-bool checksums_are_wanted(const struct vol *v)
-{
-	return !v->g->config.no_checksums && (v->g->config.static_file || v->agent.has_checksums);
-}
-
-int checksums_open(const struct vol *v, struct volume_replica *r, bool are_wanted, struct sums **ret, struct err *e)
+int checksums_open(const struct vol *v, struct volume_replica *r, struct sums **ret, struct err *e)
 {
 	uint64_t id = volume_replica_state(r)->sums;
 	int rc;
 
-	if (v->g->config.no_checksums || (!are_wanted && !id))
+	if (v->g->config.no_checksums)
 		return volume_replica_drop_sums(r, e);
 	rc = volume_replica_open_sums(r, true, ret, e);
 	if (rc == -ENOSPC || rc == -EDQUOT) /* they are begun later */
@@ -155,7 +150,7 @@ void checksums_turn(struct vol *v, usec_t now)
 	struct vol_checksums *c = &v->checksums;
 	struct sums_status status;
 
-	if (!c->sums && now >= c->retry_at && checksums_are_wanted(v) && !v->meta.busy) {
+	if (!c->sums && now >= c->retry_at && !v->g->config.no_checksums && !v->meta.busy) {
 		c->retry_at = now + RETRY_AFTER;
 		meta_begin_sums(v);
 	}

@@ -47,7 +47,6 @@ struct open_job {
 	struct move_name move;
 	struct volume_replica *replica;
 	struct volume_stamps *stamps;
-	bool wants_sums;
 	struct sums *sums;
 	int rc;
 	struct err e;
@@ -234,7 +233,7 @@ static void open_run(struct job *j)
 	if (o->rc == 0)
 		o->rc = blank_if_lost(o);
 	if (o->rc == 0)
-		o->rc = checksums_open(v, o->replica, o->wants_sums, &o->sums, &o->e);
+		o->rc = checksums_open(v, o->replica, &o->sums, &o->e);
 	if (o->rc == 0) /* only now: the intents that it sets say nothing against the checksums */
 		o->rc = stamps_open(v, o->replica, o->sums, &o->stamps, &o->e);
 	if (o->rc == 0)
@@ -427,7 +426,6 @@ void vol_open(struct vol *v)
 	buf_append(&o->label, v->label.content.data, v->label.content.len);
 	o->is_spared = is_spared(v);
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
-	o->wants_sums = checksums_are_wanted(v);
 	o->history = v->g->history;
 	o->forgotten_from = v->incarnation ? 0 : v->agent.forgotten_from; /* this engine may have raised the epoch */
 	o->encryption = v->encryption;

@@ -55,7 +55,7 @@ struct engine_pool_list {
 	usec_t next_listing;
 	struct workers *default_workers; /* once it was isolated */
 	bool is_listing;
-	bool has_all_rows; /* kedged has said so, which it does from FEATURE_POOL_NOTES */
+	bool has_all_rows; /* kedged has said so */
 	bool had_unused;
 	uint64_t owner;   /* replica_label_owner() for this node; 0: not known */
 	struct buf notes; /* struct place_note: those that no volume has taken */

@@ -46,6 +46,7 @@ static struct host *begin(void **state)
 {
 	struct lab *lab = *state;
 	struct host *h = &lab->hosts[0];
+	unsigned seen;
 
 	(void)engine_start(h);
 	UNTIL(lab, engine_pid(h) > 0);
@@ -55,6 +56,10 @@ static struct host *begin(void **state)
 	lab->gen = GEN;
 	store_commit(lab, false);
 	UNTIL(lab, h->status.leads);
+	lab->row.seal = h->status.seal;
+	store_commit(lab, false);
+	seen = h->n_statuses;
+	UNTIL(lab, h->n_statuses > seen + 1);
 	return h;
 }
 
@@ -63,13 +68,9 @@ static void it_waits_until_the_store_knows_the_seal(void **state)
 {
 	struct host *h = begin(state);
 	struct lab *lab = h->lab;
-	unsigned seen = h->n_statuses;
 
 	grant(h, "disk", GEN, clock_boottime() + FAR);
-	lab->row.has_seals = true; /* the level rises: what is open goes on */
-	store_commit(lab, false);
-	UNTIL(lab, h->n_statuses > seen + 1 && h->status.serves);
-	lab->row.seal = h->status.seal;
+	UNTIL(lab, h->status.serves);
 	engine_kill(h);
 	UNTIL(lab, h->status.leads && h->status.seal != lab->row.seal);
 	assert_int_equal(guest_open(h, "disk"), -1);
