@@ -8,8 +8,7 @@
 #include <jansson.h>
 
 /* [any] Each CPU is {vendor, words}, with QEMU's properties `vendor` and `feature-words`. -ENOTSUP: @target lacks
- * something that a guest on @source may be using. Except from earlier releases, they also have address_bits, and
- * with KVM tsc_hz and scales_tsc. */
+ * something that a guest on @source may be using. They also have address_bits, and with KVM tsc_hz and scales_tsc. */
 [[nodiscard]] int cpu_compare(const json_t *source, const json_t *target, struct err *e);
 
 #endif

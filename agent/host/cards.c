@@ -51,7 +51,6 @@ struct cards {
 	bool has_stepped, has_new; /* without @has_new, none of @list is new */
 	size_t n_networks;
 	struct lan_network networks[NETWORKS_MAX];
-	bool reports_tests;
 	struct buf faults; /* struct network_fault */
 	struct buf given;  /* struct lan_given, in the order of the VMs' names */
 };
@@ -211,7 +210,7 @@ static void told_cb(void *ctx, const struct reply *reply)
 
 	if (w && w->gen == t->gen) {
 		w->asking = false;
-		if (code < 0 && code != PROTO_E_CONFLICT && code != PROTO_E_UNKNOWN_METHOD) {
+		if (code < 0 && code != PROTO_E_CONFLICT) {
 			w->is_new = w->is_unsure = t->all->has_new = true;
 			w->paid_until -= TELL_COST;
 			w->not_before = clock_boottime() + AGAIN_AFTER;
@@ -330,7 +329,6 @@ void cards_set_static(struct cards *c, bool lan_lacks_dhcp)
 
 void cards_start_tests(struct cards *c, node_set_t peers)
 {
-	c->reports_tests = true;
 	lan_set_peers(c->lan, peers);
 }
 
@@ -340,7 +338,6 @@ void cards_set_faults(struct cards *c, const struct network_fault *faults, size_
 	buf_append(&c->faults, faults, n * sizeof *faults);
 }
 
-/* An older leader would take a report without a text for a doubt. */
 static void add_tests(struct cards *c, size_t i, struct peer_wait *w)
 {
 	const struct network_fault *faults = (const void *)c->faults.data;
@@ -348,7 +345,7 @@ static void add_tests(struct cards *c, size_t i, struct peer_wait *w)
 	const struct lan_upstream upstream = lan_upstream(c->lan);
 
 	w->is_dhcp = finding.is_dhcp;
-	if (!c->reports_tests || i == c->n_networks)
+	if (i == c->n_networks)
 		return;
 	w->unreached = finding.unreached;
 	w->unheard = finding.unheard;

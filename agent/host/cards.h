@@ -74,7 +74,7 @@ void cards_set_networks(struct cards *c, const struct lan_network *networks, siz
 void cards_set_unused(struct cards *c, bool lan_is_unused);
 /* No DHCP server is expected in `lan`. */
 void cards_set_static(struct cards *c, bool lan_lacks_dhcp);
-/* The cluster has FEATURE_NETWORK_TESTS. @peers: the nodes to which this one is connected now. */
+/* @peers: the nodes to which this one is connected now. */
 void cards_start_tests(struct cards *c, node_set_t peers);
 
 /* A part of a network that a feature provides, such as its VPN, does not work on this node. */

@@ -5,6 +5,7 @@
 #include "agent/host/bulk_maker.h"
 #include "agent/host/engine_health.h"
 #include "agent/host/spawn.h"
+#include "base/version.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -36,8 +37,6 @@ struct channel {
 	bool has_told;   /* all that stood when we came */
 	bool is_leaving; /* it said so: its end is no death */
 	bool is_again;   /* to the engine whose connection had just ended: it may be dying */
-	bool has_views, has_encryption, has_fetch;
-	bool has_warned; /* that it lacks encryption */
 	char version[64];
 	unsigned silent;
 	usec_t next_echo;
@@ -233,6 +232,24 @@ static void spawn(struct engine_link *l, usec_t now)
 
 /* ---- what it says ---- */
 
+/* Ends an engine that is older than RELEASE_LOWEST, which would misread rows, so that the installed one starts. It
+ * counts as a death, because the installed one may be as old. */
+static void end_if_outdated(struct engine_link *l)
+{
+	const struct channel *c = l->channel;
+
+	if (strverscmp(c->version, RELEASE_LOWEST) >= 0)
+		return;
+	log_error("the volume engine (process %d) is older than release " RELEASE_LOWEST
+		  ": restarting it; if this repeats, install the kedge-vol of release %s",
+		  (int)c->pid, version_own());
+	if (c->pidfd >= 0)
+		(void)process_signal(c->pidfd, SIGTERM);
+	l->killed = c->pid;
+	engine_health_died(&l->health, clock_boottime());
+	disconnect(l);
+}
+
 static void echo_came(struct engine_link *l, const void *msg)
 {
 	const struct engine_echo *m = msg;
@@ -270,9 +287,7 @@ static void about_came(struct engine_link *l, const void *msg)
 
 	memcpy(l->channel->version, m->version, sizeof l->channel->version);
 	l->channel->is_leaving = m->leaving;
-	l->channel->has_views = m->has_views;
-	l->channel->has_encryption = m->has_encryption;
-	l->channel->has_fetch = m->has_fetch;
+	end_if_outdated(l);
 }
 
 static void marked_came(struct engine_link *l, const void *msg)
@@ -445,16 +460,7 @@ const char *engine_link_version(const struct engine_link *l)
 
 bool engine_link_row(struct engine_link *l, const struct engine_row *row)
 {
-	struct channel *c = l->channel;
-
-	if (!c || ((!row->encrypted || c->has_encryption) && (!row->client_size || c->has_fetch)))
-		return say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
-	if (c->has_told && !c->has_warned) {
-		log_error("volume %s: the running volume engine (%s) does not support %s; restart kedge-vol", row->name,
-			  c->version, row->client_size ? "instant restores" : "encryption");
-		c->has_warned = true;
-	}
-	return false;
+	return engine_link_version(l)[0] && say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
 }
 
 bool engine_link_drop(struct engine_link *l, const char *id, bool sets_aside)
@@ -487,7 +493,7 @@ int engine_link_may_view(const struct engine_link *l)
 {
 	if (!l->channel || !l->channel->has_told || l->channel->queue.first) /* a view must not overtake a row */
 		return -EAGAIN;
-	return l->channel->has_views ? 0 : -ENOTSUP;
+	return 0;
 }
 
 int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd)

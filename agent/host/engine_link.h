@@ -64,10 +64,11 @@ bool engine_link_is_connected(const struct engine_link *l);
  * that breaks is none before another process answers. */
 bool engine_link_is_unsound(struct engine_link *l);
 
-/* Of the engine that is connected; "": none is, or it is too old to say so. */
+/* Of the engine that is connected; "": none is, or it has not said so yet. */
 const char *engine_link_version(const struct engine_link *l);
 
-/* False: not connected, or so much is queued that nothing is now: call again later. */
+/* False: not connected, or so much is queued that nothing is now: call again later. A row also waits for the engine's
+ * version. */
 bool engine_link_row(struct engine_link *l, const struct engine_row *row);
 bool engine_link_drop(struct engine_link *l, const char *id, bool sets_aside);
 bool engine_link_confirm_rows(struct engine_link *l, uint64_t owner); /* see struct engine_pools */
@@ -75,7 +76,7 @@ bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins
 
 /* @listener is copied; NULL: none. */
 void engine_link_listen(struct engine_link *l, const struct engine_link_listener *listener);
-/* -ENOTSUP: the engine is too old for views. -EAGAIN: it is absent or busy. */
+/* -EAGAIN: the engine is absent or busy. */
 int engine_link_may_view(const struct engine_link *l);
 /* Request a view on @fd, which stays the caller's. The errors are the same. */
 [[nodiscard]] int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd);

@@ -4,6 +4,7 @@
 
 #include "agent/host/spawn.h"
 #include "base/helper.h"
+#include "base/version.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -33,7 +34,7 @@ struct guard_link {
 	int pidfds[SLOTS_MAX]; /* -1: nothing is watched there */
 	usec_t spawned_at, connected_at;
 	uint32_t version; /* as GUARD_ABOUT says it; 0: not known */
-	bool renewed;
+	unsigned renewals; /* that were due */
 };
 
 /* ---- datagrams ---- */
@@ -306,13 +307,26 @@ static bool can_spawn(void)
 	return helper_path("kedge-guard", path, NULL) == 0 && access(path, X_OK) == 0;
 }
 
+static bool is_outdated(const struct guard_link *g)
+{
+	char version[sizeof "255.255.255"];
+
+	guard_link_version(g, version, sizeof version);
+	return atomic_load(&g->page->release) < GUARD_RELEASE ||
+	       (version[0] && strverscmp(version, RELEASE_LOWEST) < 0);
+}
+
 void guard_link_renew(struct guard_link *g)
 {
-	if (g->renewed || g->fd < 0 || clock_boottime() < g->connected_at + BEAT_MAX ||
-	    atomic_load(&g->page->release) >= GUARD_RELEASE || !can_spawn())
+	if (g->renewals > 1 || g->fd < 0 || clock_boottime() < g->connected_at + BEAT_MAX || !is_outdated(g) ||
+	    !can_spawn())
 		return;
-	g->renewed = true; /* once: the file may be as old */
-	replace(g, "is from an older release");
+	if (g->renewals++ == 0) /* once: the file may be as old */
+		replace(g, "is from an older release");
+	else
+		log_error("the new guard is from an older release too: install the kedge-guard of this release, and "
+			  "send SIGTERM to process %d",
+			  (int)g->pid);
 }
 
 static void keep(struct guard_link *g, size_t slot, int pidfd)

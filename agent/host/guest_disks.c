@@ -110,7 +110,7 @@ void guest_disks_step(struct guests *g, struct guest *guest, const struct volume
 	struct hypervisor_vm vm;
 	struct disk_set set;
 
-	if (d->is_busy || !guest->resumed || now < d->next_look || store_level(g->health.store) < FEATURE_DEVICES)
+	if (d->is_busy || !guest->resumed || now < d->next_look)
 		return;
 	if (guest->resizing) /* its result would restore the sizes at their old positions */
 		return;
@@ -215,7 +215,7 @@ const char *guests_missing_disks(struct guests *g, const char *vm, uint64_t gen)
 {
 	const struct guest *guest = guest_find(g, vm, gen);
 
-	return guest && store_level(g->health.store) >= FEATURE_DEVICES ? guest->disks.missing : NULL;
+	return guest ? guest->disks.missing : NULL;
 }
 
 /* As the leader decides in node_disks_gather(). */
@@ -234,7 +234,7 @@ void guests_report_disks(struct guests *g, const struct store_vm *row, struct pe
 	const struct store_volume *v = node_guest_disks(g->node, row, &n);
 	struct attachment a;
 
-	if (!guest || !guest->resumed || store_level(g->health.store) < FEATURE_DEVICES)
+	if (!guest || !guest->resumed)
 		return;
 	ret->plugged_gen = row->gen;
 	ret->pending |= guest->disks.is_refused ? PENDING_NO_SLOT : 0;

@@ -24,7 +24,7 @@ static void report(struct guests *g, const struct guest *guest, struct command_v
 {
 	struct guests_reports *r = &g->reports;
 
-	if (store_level(g->health.store) < FEATURE_INTERRUPTIONS || r->queue.len >= QUEUE_MAX * sizeof c)
+	if (r->queue.len >= QUEUE_MAX * sizeof c)
 		return;
 	if (r->queue.len == 0)
 		r->not_before = clock_boottime() + SEND_DELAY;
@@ -273,12 +273,12 @@ void guest_observe_step(struct guests *g, struct guest *guest, const struct volu
 }
 
 /* A check that was added to a running guest, or that passed before the upgrade, is a sign of life too. */
-static bool is_complete(const struct guests *g, const struct guest *guest, const struct guest_record *record)
+static bool is_complete(const struct guest *guest, const struct guest_record *record)
 {
 	const struct health_check *check = &guest->health.check;
 
-	return !record->open && (record->has_passed_check || store_level(g->health.store) < FEATURE_SILENT_GUESTS ||
-				 check->type == HEALTH_NONE || check->is_optional || guest->health.unavailable);
+	return !record->open && (record->has_passed_check || check->type == HEALTH_NONE || check->is_optional ||
+				 guest->health.unavailable);
 }
 
 /* I3: this corrects what the leader has presumed, and what was lost with a previous kedged or a migration. */
@@ -293,7 +293,7 @@ static void compare_with_record(struct guests *g, struct guest *guest)
 	if (!row || row->gen != guest->gen || !row->spec.run || row->end_gen >= row->gen || o->is_booting ||
 	    o->stall_cause)
 		return;
-	if (store_guest(g->health.store, row->spec.uuid, &record) ? is_complete(g, guest, &record)
+	if (store_guest(g->health.store, row->spec.uuid, &record) ? is_complete(guest, &record)
 								  : !store_guest_is_recorded(g->health.store, row)) {
 		o->changes = store_changes(g->health.store);
 		return;

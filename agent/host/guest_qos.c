@@ -78,7 +78,7 @@ void guest_qos_step(struct guests *g, struct guest *guest, const struct volumes 
 	const struct store_vm *row;
 	bool tunes, measures;
 
-	if (q->is_busy || !guest->resumed || now < q->next_look || store_level(g->health.store) < FEATURE_QOS)
+	if (q->is_busy || !guest->resumed || now < q->next_look)
 		return;
 	q->next_look = now + LOOK_EVERY;
 	load(g, guest);

@@ -200,9 +200,7 @@ static void ask_engine(const struct marks *m, struct mark *k, usec_t now)
 	k->deadline = now + ANSWER_WITHIN;
 	for (size_t i = 0; i < k->request.n_readers * n && rc == 0; i++)
 		rc = request_view(m, k, i / n, i % n);
-	if (rc == -ENOTSUP)
-		fail(k, rc, "the volume engine on this node predates backups; run systemctl restart kedge-vol there");
-	else if (rc < 0)
+	if (rc < 0)
 		fail(k, rc, "the volume engine is not ready");
 	else if (n == 0)
 		begin_thaw(k, now);

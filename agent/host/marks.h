@@ -55,9 +55,8 @@ struct mark_disk {
 };
 
 struct mark_result {
-	/* 0, or: -ENOENT, no such VM; -EINVAL, invalid request; -EREMOTE, this is not marks_node(); -ENOTSUP, the
-	 * engine is too old; -EAGAIN, try again later; -ECANCELED, marks_close(). Only @text is valid after a failure.
-	 */
+	/* 0, or: -ENOENT, no such VM; -EINVAL, invalid request; -EREMOTE, this is not marks_node(); -EAGAIN, try
+	 * again later; -ECANCELED, marks_close(). Only @text is valid after a failure. */
 	int rc;
 	char text[REASON_BYTES_MAX]; /* why it failed, or why the requested freeze did not happen; else "" */
 	uint64_t id;

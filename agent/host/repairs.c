@@ -22,12 +22,11 @@ void repairs_add(struct repairs *r, const char *what)
 		text_fit(r->pending[r->n++], sizeof r->pending[0], what);
 }
 
-/* A leader of an older release does not have the method. */
 static void submitted_cb(void *ctx, const struct reply *reply)
 {
 	struct repairs *r = ctx;
 
-	if (reply->error.code == 0 || reply->error.code == PROTO_E_UNKNOWN_METHOD) {
+	if (reply->error.code == 0) {
 		r->n -= r->n_submitted;
 		memmove(r->pending, r->pending + r->n_submitted, r->n * sizeof r->pending[0]);
 	}

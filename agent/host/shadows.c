@@ -17,7 +17,7 @@ static const char *after(const char *line, const char *prefix)
 	return strncmp(line, prefix, strlen(prefix)) == 0 ? line + strlen(prefix) : NULL;
 }
 
-/* The response is one short write. An engine without shadows sends an error or the greeting of NBD. */
+/* The response is one short write. */
 int shadows_await(int fd, const _Atomic bool *cancel, char ret_file[DIGEST_BYTES_MAX], struct err *e)
 {
 	char line[2 * REASON_BYTES_MAX] = "";
@@ -38,7 +38,7 @@ int shadows_await(int fd, const _Atomic bool *cancel, char ret_file[DIGEST_BYTES
 	if (rest)
 		return err_set(e, -EIO, "%s", rest);
 	rest = after(line, "refused: ");
-	return err_set(e, -ENOTSUP, "%s", rest ? rest : "the volume engine predates reflinks; restart kedge-vol");
+	return err_set(e, -ENOTSUP, "%s", rest ? rest : "the response of the volume engine is invalid");
 }
 
 static int ask(const char *verb, const struct shadow_request *r, struct err *e)

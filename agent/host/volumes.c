@@ -156,8 +156,8 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .serve = serve,
 			       .gen = gen,
 			       .grow_to = row->grow_to,
-			       .has_seals = store_level(v->config.store) >= COMMAND_SEAL_LEVEL,
-			       .has_checksums = store_level(v->config.store) >= FEATURE_CHECKSUMS,
+			       .has_seals = true,
+			       .has_checksums = true,
 			       .seal = seal->name,
 			       .seal_state = seal->state,
 			       .standby = is_standby(v, row),
@@ -221,7 +221,7 @@ static bool is_spared(struct volumes *v, struct local *l, const struct store_vol
 static bool is_current(struct volumes *v, const struct local *l, const struct store_volume *row)
 {
 	return l->is_told && l->version == row->version && l->standby == is_standby(v, row) &&
-	       l->aside == aside_of(v, row) && l->filling == row->filling && l->level == store_level(v->config.store);
+	       l->aside == aside_of(v, row) && l->filling == row->filling;
 }
 
 /* V25: with such a row, the engine may create, blank or erase the files, or accept a copy. A node that replays its log
@@ -241,9 +241,7 @@ static bool must_wait(const struct volumes *v, const struct store_volume *row, c
 /* A new engine learns from the row which pool has the files, and whose they must be. */
 static bool tell_drop(struct volumes *v, const struct store_volume *row, const struct store_replica *mine)
 {
-	bool needs_row = mine->pool[0] || row->pool[0] || store_level(v->config.store) >= FEATURE_POOL_IMPORT;
-
-	if (needs_row && !tell_row(v, row, ENGINE_SERVE_NOBODY, 0))
+	if (!tell_row(v, row, ENGINE_SERVE_NOBODY, 0))
 		return false;
 	return engine_link_drop(v->link, row->id, mine->reported == STORE_SET_ASIDE);
 }
@@ -279,7 +277,6 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->filling = row->filling;
 	l->aside = aside_of(v, row);
 	l->drop = drop;
-	l->level = store_level(v->config.store);
 	v->behind |= !l->is_told;
 }
 
@@ -344,7 +341,7 @@ void volumes_step(struct volumes *v)
 {
 	const struct store *s = v->config.store;
 	uint64_t changes = store_list_stamp(s, STORE_VOLUMES) + store_list_stamp(s, STORE_VMS) +
-			   store_list_stamp(s, STORE_RULES) + store_level(s) + node_prepared_changes(v->config.node);
+			   store_list_stamp(s, STORE_RULES) + node_prepared_changes(v->config.node);
 
 	v->behind |= v->aside != node_aside_nodes(v->config.node);
 	v->aside = node_aside_nodes(v->config.node);
@@ -424,7 +421,7 @@ bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm
 	size_t n;
 	const struct store_volume *disks = node_guest_disks(v->config.node, vm, &n);
 
-	for (size_t i = 0; i < n && store_level(v->config.store) >= COMMAND_SEAL_LEVEL; i++)
+	for (size_t i = 0; i < n; i++)
 		if (!volumes_leave_out(v, vm, &disks[i]) && !volumes_seal_is_stored(v, &disks[i]))
 			return false;
 	return true;

@@ -14,7 +14,6 @@ struct local {
 	bool wanted;  /* by the state as it was read last */
 	bool is_told; /* the engine has this row: */
 	uint64_t version;
-	uint32_t level;
 	uint32_t serve;
 	uint64_t gen, aside;
 	bool standby, filling;

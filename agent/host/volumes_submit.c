@@ -53,7 +53,6 @@ static void answered(void *ctx, const struct reply *reply)
 	free(a);
 }
 
-/* Only a leader of the first release looks at the session. */
 static struct asked *submit(struct volumes *v, const char *method, const char *id, uint64_t seq, const struct arg *args)
 {
 	struct asked *a = xcalloc(1, sizeof *a);
@@ -87,7 +86,7 @@ static void report(struct volumes *v, struct local *l)
 	submit(v, "volume.report", m->id, 0,
 	       ARGS(ARG_U64("node", v->config.self), ARG_STR("replica", m->replica),
 		    ARG_U64("incarnation", m->incarnation), ARG_U64("room", m->size),
-		    ARG_STR("pool", pool_shown(m->pool)), ARG_IF(m->found.known, ARG_ALL(found)),
+		    ARG_STR("pool", pool_shown(m->pool)), ARG_ALL(found),
 		    ARG_IF(m->is_forgotten, ARG_BOOL("forgotten", true))))
 		->report = true;
 }
@@ -124,8 +123,8 @@ void volumes_submit_seal(struct volumes *v, struct local *l)
 	l->deferred.seal = false;
 	if (s->incarnation == 0 && s->seal == 0) /* the files may come yet */
 		return;
-	if (l->sealing || awaits_report(l) || store_level(v->config.store) < COMMAND_SEAL_LEVEL ||
-	    !store_seal_changes(&l->seal, s->seal, s->seal_state) || defer(v, l, &l->deferred.seal))
+	if (l->sealing || awaits_report(l) || !store_seal_changes(&l->seal, s->seal, s->seal_state) ||
+	    defer(v, l, &l->deferred.seal))
 		return;
 	l->sealing = true;
 	submit(v, "volume.seal", l->id, 0,
@@ -144,8 +143,7 @@ void volumes_submit_findings(struct volumes *v, struct local *l)
 	usec_t now = clock_boottime();
 	bool is_urgent;
 
-	if (!l->status.leads || store_level(v->config.store) < FEATURE_DISK_HEALTH ||
-	    !store_findings_merge(&merged, &c.findings))
+	if (!l->status.leads || !store_findings_merge(&merged, &c.findings))
 		return;
 	is_urgent = memcmp(&merged.damage, &l->findings.damage, sizeof merged.damage) != 0;
 	if (!is_urgent && now - l->findings_at < REPAIRS_EVERY)
@@ -196,14 +194,12 @@ void volumes_dropped_cb(void *ctx, const struct engine_drop *m)
 /* After the rows of this turn. The engine asks again every 2 s. */
 static void answer_pools(struct volumes *v)
 {
-	uint32_t level = store_level(v->config.store);
-	bool is_due = v->owes_pools ? level >= FEATURE_POOL_NOTES : !v->knows_owner && level >= FEATURE_POOL_IMPORT;
+	bool is_due = v->owes_pools || !v->knows_owner;
 
 	if (is_due && !v->behind && engine_link_is_connected(v->link) && node_knows(v->config.node)) {
 		const struct replica_label own = store_replica_label(v->config.store, NULL, v->config.self);
 
-		v->knows_owner =
-			engine_link_confirm_rows(v->link, replica_label_owner(&own)) && level >= FEATURE_POOL_IMPORT;
+		v->knows_owner = engine_link_confirm_rows(v->link, replica_label_owner(&own));
 	}
 	v->owes_pools = false;
 }

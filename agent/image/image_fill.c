@@ -156,7 +156,7 @@ static void begin(struct images *im, const struct store_volume *v)
 
 	f->im = im;
 	f->patience = FILL_MAX + (v->size >> 30) * FILL_PER_GIB;
-	f->may_share = !v->encrypted && store_level(im->config.store) >= FEATURE_REFLINKS;
+	f->may_share = !v->encrypted;
 	f->is_fresh = image_is_fresh(im, v->digest);
 	f->primary_since = v->primary_since;
 	memcpy(f->id, v->id, sizeof f->id);

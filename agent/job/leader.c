@@ -90,7 +90,7 @@ static void follow_volume(struct store *store, const struct job_node *nodes, str
 bool job_next_entry(struct node *node, struct store *store, const struct store_job *jobs, size_t n, usec_t wall,
 		    struct buf *ret)
 {
-	const struct command_head head = {.level = FEATURE_RESOURCES, .wall = wall, .actor = "leader", .bodies = 1};
+	const struct command_head head = {.wall = wall, .actor = "leader", .bodies = 1};
 	struct job_node nodes[NODES_MAX + 1] = {0};
 	struct command_job_update update;
 
@@ -101,8 +101,7 @@ bool job_next_entry(struct node *node, struct store *store, const struct store_j
 		struct store_node row;
 
 		if (store_node(store, id, &row) && store_node_is_witness(&row)) {
-			nodes[id].is_lost =
-				true; /* it runs no job, but a leader of an earlier release may have assigned one */
+			nodes[id].is_lost = true; /* it runs no job, but a stored job may be assigned to it */
 			continue;
 		}
 		node_peer_status(node, id, &peer);

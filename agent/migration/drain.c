@@ -66,9 +66,7 @@ bool migrations_drain_waits(struct migrations *m, const struct store_vm *vm)
 			      .patient_until = clock_boottime() + patience(m),
 			      .reason = "the cluster has no quorum"};
 	memcpy(v->vm, vm->spec.name, sizeof v->vm);
-	if (store_level(m->config.store) < FEATURE_MIGRATION)
-		give_up(v, "the upgrade of the cluster is not complete");
-	else if (store_hosts(m->config.store, nodes, ARRAY_LEN(nodes)) < 2)
+	if (store_hosts(m->config.store, nodes, ARRAY_LEN(nodes)) < 2)
 		give_up(v, "the cluster has no other node");
 	return !v->gave_up;
 }

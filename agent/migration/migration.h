@@ -6,7 +6,6 @@
 
 #include "agent/host/host.h"
 
-#define MIGRATION_TIME_LIMIT     (600 * USEC_PER_SEC) /* of the memory copy, below FEATURE_OPEN_MOVES */
 #define MIGRATION_TIME_LIMIT_MAX (86400 * USEC_PER_SEC)
 
 struct migrations;

@@ -5,8 +5,6 @@
 
 #include <string.h>
 
-#define FIRST_ENGINE_WITH_STANDBY "0.3"
-
 void target_offered(struct migrations *m, const struct peer_migration_offer *offer)
 {
 	struct attempt *a = &m->in.attempt;
@@ -23,26 +21,12 @@ void target_offered(struct migrations *m, const struct peer_migration_offer *off
 	}
 }
 
-/* The engine keeps running through an upgrade of its files. */
-static bool is_engine_outdated(const struct migrations *m, const struct store_vm *row)
-{
-	const char *version = node_own_info(m->config.node)->engine_version;
-	size_t n_disks;
-
-	(void)node_guest_disks(m->config.node, row, &n_disks);
-	return n_disks > 0 && version[0] && strverscmp(version, FIRST_ENGINE_WITH_STANDBY) < 0;
-}
-
 static void copying_step(struct migrations *m, const struct store_vm *row)
 {
 	struct attempt *a = &m->in.attempt;
 	char reason[REASON_BYTES_MAX];
 	enum node_incoming state;
 
-	if (is_engine_outdated(m, row)) {
-		attempt_fail(m, a, "its volume engine is from an older release; run systemctl restart kedge-vol there");
-		return;
-	}
 	if (!a->description && !node_has_started(m->config.node, a->report.vm, a->gen))
 		return;
 	if (!a->description) {

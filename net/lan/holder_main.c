@@ -48,8 +48,8 @@ static void accept_client(int listener, int *client)
 	*client = fd;
 }
 
-/* Returns on request, when the node or the package is removed, and after a rollback: an older kedged never connects
- * and could not update the locked tables. */
+/* Returns on request, when the node or the package is removed, and beside a kedged that does not connect, which could
+ * not update the locked tables. */
 static void serve(int listener, const char *program, const char *run)
 {
 	int client = HOLDER_CLIENT_FD, ignored = 0;

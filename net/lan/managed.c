@@ -272,9 +272,7 @@ static int make_devices(const struct managed_plan *p, const struct subnet *s, un
 	if (rc == 0) /* before the tunnel is a way to other gateways */
 		rc = links_tunnel(tunnel, &t, e);
 	if (rc == -EEXIST)
-		return err_set(e, rc,
-			       "UDP port %u is in use; encrypted and unencrypted networks can coexist only after all "
-			       "nodes are upgraded",
+		return err_set(e, rc, "UDP port %u is in use; remove the other tunnel that has it (ip -d link)",
 			       t.port);
 	if (rc == 0)
 		rc = filter_tunnel(tunnel, has_gateway ? gateway : NULL, has_gateway && !p->network->lacks_dhcp,

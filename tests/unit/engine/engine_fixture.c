@@ -32,9 +32,12 @@
 void lab_turn(struct lab *lab)
 {
 	(void)uv_run(&lab->loop, UV_RUN_NOWAIT);
-	for (size_t i = 0; i < lab->n; i++)
+	for (size_t i = 0; i < lab->n; i++) {
 		if (lab->hosts[i].link)
 			engine_link_step(lab->hosts[i].link);
+		if (lab->hosts[i].owes_row)
+			store_tell(&lab->hosts[i]);
+	}
 	(void)poll(NULL, 0, 1);
 }
 
@@ -69,9 +72,9 @@ void store_tell(struct host *h)
 	row.serve = lab->serve[h->node - 1];
 	row.gen = lab->gen;
 	row.members = (struct message_bin){members.data, members.len};
-	/* Where the connection has just ended, the next one is told. A key waits for the engine's ABOUT. */
-	assert_true(engine_link_row(h->link, &row) || !engine_link_is_connected(h->link) ||
-		    (row.encrypted && !engine_link_version(h->link)[0]));
+	/* Where the connection has just ended, the next one is told. A row waits for the engine's ABOUT. */
+	h->owes_row = !engine_link_row(h->link, &row);
+	assert_true(!h->owes_row || !engine_link_version(h->link)[0]);
 	buf_free(&members);
 }
 
@@ -224,10 +227,14 @@ static void bulk_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 
 /* ---- processes ---- */
 
+/* The tests expect the verdicts of plain comparisons; tests/volume covers checksums. */
+static const char *const options[] = {"--no-checksums", nullptr};
+
 void kedged_begin(struct host *h)
 {
 	const struct engine_link_config config = {.loop = &h->lab->loop,
 						  .dir = h->dir,
+						  .options = options,
 						  .self = h->node,
 						  .listen = h->address,
 						  .ca_cert = h->ca,
@@ -263,7 +270,8 @@ static void start_bounded(const struct host *h)
 	(void)snprintf(path, sizeof path, "%s/log", h->dir);
 	fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	if (fd >= 0 && dup2(fd, 2) == 2)
-		(void)execl(KEDGE_VOL, "kedge-vol", "--dir", h->dir, "--link-bytes", h->lab->link_mib, (char *)NULL);
+		(void)execl(KEDGE_VOL, "kedge-vol", "--dir", h->dir, options[0], "--link-bytes", h->lab->link_mib,
+			    (char *)NULL);
 }
 
 pid_t engine_start(const struct host *h)
@@ -277,7 +285,7 @@ pid_t engine_start(const struct host *h)
 		if (h->lab->link_mib)
 			start_bounded(h);
 		else
-			(void)execl(KEDGE_VOL, "kedge-vol", "--dir", h->dir, (char *)NULL);
+			(void)execl(KEDGE_VOL, "kedge-vol", "--dir", h->dir, options[0], (char *)NULL);
 		_exit(127);
 	}
 	return child;

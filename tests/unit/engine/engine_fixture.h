@@ -27,6 +27,7 @@ struct host {
 	struct guard_page *page;
 	struct engine_link *link; /* NULL: kedged is dead */
 	struct net *net;
+	bool owes_row; /* until the engine has told its version */
 	/* what was seen since the start */
 	unsigned connected, n_opened, n_statuses, n_dropped;
 	struct engine_opened opened;

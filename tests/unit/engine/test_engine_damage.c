@@ -193,7 +193,6 @@ static struct host *sealed(struct lab *lab)
 	start(h);
 	it_is_there(h);
 	assert_int_equal(h->status.seal_state, ENGINE_SEAL_WHOLE);
-	lab->row.has_seals = true;
 	lab->row.seal = h->status.seal;
 	lab->row.seal_state = ENGINE_SEAL_ACCEPTED;
 	store_commit(lab, false);
@@ -410,10 +409,6 @@ static void an_encrypted_replica_needs_its_own_key(void **state)
 	store_create(h->lab);
 	set_key(h->lab, key_a);
 	start(h);
-	UNTIL(h->lab, engine_link_version(h->link)[0]);
-	lab_run(h->lab, 100 * USEC_PER_MS);
-	assert_int_equal(h->n_statuses, 0); /* no row was sent before the engine had declared its support */
-	store_tell(h);
 	UNTIL(h->lab, h->status.serves);
 	fd = guest_open(h, "disk");
 	assert_true(guest_writes(h, fd, 0, 'a'));

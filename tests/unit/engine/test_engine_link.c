@@ -4,6 +4,7 @@
 #include "base/process.h"
 #include "base/version.h"
 #include "tests/unit/engine/engine_fixture.h"
+#include "tests/unit/outdated_program.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -339,6 +340,24 @@ static void an_engine_that_dies_again_and_again_is_unsound(void **state)
 	assert_true(engine_link_is_unsound(h->link));
 }
 
+static void an_outdated_engine_gets_no_row_and_is_replaced(void **state)
+{
+	struct lab *lab = *state;
+	struct host *h = &lab->hosts[0];
+	pid_t old = outdated_program_start("kedge-vol", h->dir);
+	int status;
+
+	UNTIL(lab, engine_pid(h) == old);
+	store_create(lab);
+	kedged_begin(h);
+	UNTIL(lab, waitpid(old, &status, WNOHANG) == old);
+	assert_true(WIFEXITED(status));
+	UNTIL(lab, h->status.serves);
+	assert_int_equal(h->opened.found.closed_incarnation, 0); /* the first engine has not had the replica */
+	assert_string_equal(engine_link_version(h->link), version_own());
+	assert_false(engine_link_is_unsound(h->link));
+}
+
 static void hangs_count_too(void **state)
 {
 	struct host *h = begin_impatient(state, USEC_PER_SEC);
@@ -523,6 +542,7 @@ int main(void)
 		TEST(who_comes_between_two_engines_waits_for_the_next),
 		TEST(an_engine_that_hangs_is_replaced),
 		TEST(an_engine_that_dies_again_and_again_is_unsound),
+		TEST(an_outdated_engine_gets_no_row_and_is_replaced),
 		TEST(hangs_count_too),
 		TEST(a_second_engine_ends_at_once),
 		TEST(what_is_dropped_is_erased),

@@ -180,12 +180,6 @@ static void what_is_kept_is_left_alone(void **)
 
 /* ---- V35 ---- */
 
-static void raise_level(void)
-{
-	for (struct command_level c = {2}; c.level <= COMMAND_SEAL_LEVEL; c.level++)
-		assert_int_equal(apply(&f, &command_level_type, &c), 0);
-}
-
 static void seal(uint64_t was, enum engine_seal state)
 {
 	const struct command_volume_seal c = {
@@ -195,14 +189,10 @@ static void seal(uint64_t was, enum engine_seal state)
 	volumes_step(volumes);
 }
 
-static void a_seal_waits_for_the_level_and_a_vm_for_the_seal(void **)
+static void a_vm_waits_for_the_seal(void **)
 {
 	const struct engine_status status = {.id = ID, .incarnation = 11, .seal = 7, .seal_state = ENGINE_SEAL_WHOLE};
 
-	engine.status(engine.ctx, &status);
-	assert_int_equal(n_submits, 0);
-	assert_true(volumes_seals_are_stored(volumes, NULL));
-	raise_level();
 	engine.status(engine.ctx, &status);
 	answer(false);
 	assert_false(volumes_seals_are_stored(volumes, NULL));
@@ -220,7 +210,6 @@ static void an_old_state_accepts_no_copy(void **)
 {
 	report(1, 11);
 	knows = false;
-	raise_level();
 	seal(0, ENGINE_SEAL_WHOLE);
 	seal(7, ENGINE_SEAL_COPIED);
 	assert_int_equal(row_told.seal_state, ENGINE_SEAL_WHOLE);
@@ -286,20 +275,11 @@ static int create_encrypted(void)
 		2);
 }
 
-static void raise_to_encryption(void)
-{
-	for (struct command_level c = {2}; c.level <= FEATURE_ENCRYPTION; c.level++)
-		assert_int_equal(apply(&f, &command_level_type, &c), 0);
-}
-
 static void only_a_new_volume_becomes_encrypted(void **)
 {
 	const struct command_volume_set set = {.name = "disk", .replicas = 3};
 	struct store_volume v;
 
-	assert_int_not_equal(create_encrypted(), 0);
-	assert_false(store_volume(f.s, "secret", &v));
-	raise_to_encryption();
 	assert_int_equal(create_encrypted(), 0);
 	assert_true(store_volume(f.s, "secret", &v) && v.encrypted);
 	assert_int_equal(apply(&f, &command_volume_set_type, &set), 0);
@@ -320,7 +300,6 @@ static void an_encrypted_row_is_sent_only_with_its_key(void **)
 		.project = "default",
 		.secret = {(const uint8_t *)"0123456789abcdef0123456789abcdef", STORE_DATA_KEY_BYTES}};
 
-	raise_to_encryption();
 	assert_int_equal(create_encrypted(), 0);
 	volumes_step(volumes);
 	assert_string_equal(row_told.id, ID);
@@ -383,7 +362,7 @@ int main(void)
 		T(and_then_no_more),
 		T(the_last_copy_is_not_erased),
 		T(what_is_kept_is_left_alone),
-		T(a_seal_waits_for_the_level_and_a_vm_for_the_seal),
+		T(a_vm_waits_for_the_seal),
 		T(an_old_state_accepts_no_copy),
 		T(a_replayed_row_cannot_replace_files),
 		T(only_the_first_opening_is_compared_with_the_state_at_the_start),

@@ -216,6 +216,7 @@ int set_up(void **)
 	rows = xcalloc(VOLUMES_MAX, sizeof *rows);
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
 	assert_int_equal(apply(&f, &command_genesis_type, &g), 0);
+	rise_to_current(&f);
 	for (uint32_t i = 1; i <= 2; i++) {
 		struct command_node_add n = {.node = i, .role = "node"};
 

@@ -217,8 +217,7 @@ static int set_up(void **)
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
 	assert_int_equal(apply_all(&f, all, ARRAY_LEN(all)), 0);
-	for (struct command_level l = {2}; l.level <= FEATURE_DEVICES; l.level++)
-		assert_int_equal(apply(&f, &command_level_type, &l), 0);
+	rise_to_current(&f);
 	return move(1);
 }
 

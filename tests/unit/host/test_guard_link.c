@@ -2,6 +2,7 @@
  * The agent's end of the guard, with the real one: agents die and come back, guards too, and no guest is forgotten. */
 #include "agent/host/guard_link.h"
 #include "tests/unit/host/guard_fixture.h"
+#include "tests/unit/outdated_program.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -197,6 +198,30 @@ static void an_older_guard_is_replaced_once(void **state)
 	assert_true(process_start_time(pid) != 0);
 }
 
+static void wait_for_version(const char *wanted)
+{
+	struct wait w = wait_until("the guard has that version");
+
+	for (char version[16] = ""; strcmp(version, wanted) != 0; wait_more(&w)) {
+		guard_link_step(link_);
+		guard_link_renew(link_);
+		guard_link_version(link_, version, sizeof version);
+	}
+}
+
+/* It has the current GUARD_RELEASE, but may not stop each thread of a guest. */
+static void an_outdated_guard_is_replaced(void **state)
+{
+	struct fixture *f = *state;
+
+	end_process(f->guard);
+	f->guard = outdated_program_start("kedge-guard", f->dir);
+	connect_again(f);
+	hang_up(f);
+	wait_for_version("0.9.8");
+	wait_for_version(version_own());
+}
+
 /* Where systemd has a unit for the guard, the agent finds what that starts, and starts none. */
 static void a_managed_agent_starts_no_guard(void **state)
 {
@@ -226,6 +251,7 @@ int main(void)
 		TEST(a_slot_that_the_guard_never_heard_of_is_watched),
 		TEST(a_new_guard_is_told_what_it_watches),
 		TEST(an_older_guard_is_replaced_once),
+		TEST(an_outdated_guard_is_replaced),
 		TEST(a_managed_agent_starts_no_guard),
 	};
 

@@ -60,10 +60,7 @@ static int set_up(void **)
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
 	assert_int_equal(apply_all(&f, all, ARRAY_LEN(all)), 0);
 	assert_int_equal(move(1), 0);
-	for (struct command_level l = {2}; l.level <= FEATURE_MIGRATION; l.level++) {
-		assert_int_equal(begin(2), PROTO_E_INVALID);
-		assert_int_equal(apply(&f, &command_level_type, &l), 0);
-	}
+	rise_to_current(&f);
 	return 0;
 }
 
