@@ -10,7 +10,7 @@ const struct alert_type backup_alerts[] = {
 		.code = "snapshots-degraded", .severity = ALERT_WARNING,
 		.cause = "Fewer than two nodes with a copy of the VM's [snapshots](../guides/snapshots.md) are up; critical "
 			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed. "
-			 "The remedy names an [older copy](../guides/snapshots.md#using-an-older-copy) if only that is reachable.",
+			 "The remedy names an [older copy](../guides/snapshots-older-copy.md) if only that is reachable.",
 		.remedy = "start or remove a node that is down, free space, or wait for the copy (kedge snapshot ls NAME)",
 		.resolved = "has all copies of its snapshots again",
 		.object_kind = "vm",
@@ -119,7 +119,7 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_SITE_CONFLICT] = {
 		.code = "site-conflict", .severity = ALERT_CRITICAL,
 		.cause = "The other site of a recovery plan has taken the VM over without a handover, so both may be "
-			 "running it. See [failback](../guides/second-site.md#failback).",
+			 "running it. See [failback](../guides/second-site-failback.md).",
 		.remedy = "choose a version with `kedge site failback PLAN` or `kedge site failover PLAN --keep-local`",
 		.resolved = "is no longer in conflict with the other site",
 	},
