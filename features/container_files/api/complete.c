@@ -224,7 +224,6 @@ static int choose_disk(struct completion *x, const struct applying *a, struct er
 static int complete(struct completion *x, const struct applying *a, struct buf *ret, struct err *e)
 {
 	if (scope_check_in(x->api->caller, VERB_USE, "secret", a->places.project, e) < 0 ||
-	    apply_check_level(x->api, FEATURE_IMAGE_SOURCES, "vm", x->name, "a source in container.files", "", e) < 0 ||
 	    container_files_bundle(&x->spec.container, unpack_key(x->doc, "sources"), &x->bundle, e) < 0 ||
 	    choose_disk(x, a, e) < 0)
 		return e->code;

@@ -53,7 +53,7 @@ static int show_files(struct api *api, const struct msgpack_object *params, stru
 	pack_kv_bool(out, "is_root_older", disks.is_root_older);
 	pack_kv_bool(out, "is_former_needed", disks.is_former_needed);
 	pack_kv_bool(out, "is_current", disks.are_files_original && has_digest(api, name, digest));
-	pack_kv_bool(out, "has_runtime", store_level(api->store) >= FEATURE_STACK_RUNTIME);
+	pack_kv_bool(out, "has_runtime", true); /* clients of 0.12 read it */
 	pack_kv_bool(out, "encrypts", store_encryption_is_active(api->store));
 	pack_end(out);
 	return 0;
@@ -127,10 +127,8 @@ const struct alert_type containers_alerts[] = {
 
 static bool step(struct api *api)
 {
-	if (store_level(api->store) >= FEATURE_STACK_RUNTIME) {
-		space_step(api);
-		repair_step(api);
-	}
+	space_step(api);
+	repair_step(api);
 	return false;
 }
 

@@ -70,7 +70,6 @@ static void add_growth(struct api *api, const struct store_volume *v, uint64_t l
 			continue;
 		CHECK(grow.size > v->size && grow.size <= limit);
 		change_add(c, &command_volume_grow_type, &grow);
-		change_require_level(c, FEATURE_STACK_RUNTIME);
 		return;
 	}
 }

@@ -24,7 +24,7 @@ struct holder {
 };
 
 const struct param params_repair[] = {
-	{"name", PARAM_STRING, "a container", .required = true, .level = FEATURE_STACK_RUNTIME},
+	{"name", PARAM_STRING, "a container", .required = true},
 	{"holder", PARAM_INTEGER, "a number that the client has chosen; it repeats the request every 30 s",
 	 .required = true},
 	{"renew", PARAM_BOOLEAN, .help = "only keep a repair that has begun"},
@@ -110,7 +110,6 @@ static void write_repair(struct store *store, const char *vm, const char *repair
 	text_fit(command.name, sizeof command.name, vm);
 	command.spec = (struct message_bin){spec.data, spec.len};
 	change_add(c, &command_spec_type, &command);
-	change_require_level(c, FEATURE_STACK_RUNTIME);
 	unpack_free(&u);
 	buf_free(&stored);
 	buf_free(&spec);

@@ -20,7 +20,7 @@ struct existing {
 	struct vm_container container;
 	char project[NAME_BYTES_MAX];
 	struct container_disks disks;
-	uint32_t init_level;
+	enum container_init_level init_level;
 	bool is_wanted;
 };
 
@@ -208,7 +208,7 @@ static int complete_boot(struct vm_boot *boot, bool keeps_image, struct err *e)
 	return 0;
 }
 
-/* The container's images go to its project. Below FEATURE_PROJECTS, a request must not even name the default one. */
+/* The container's images go to its project. */
 static int enter_project(struct args *args, const char *named, char project[NAME_BYTES_MAX], struct err *e)
 {
 	int rc = 0;
@@ -267,8 +267,7 @@ static bool is_in_stack(const struct vm_spec *vm)
 static void keep_volumes(const struct args *args, const struct existing *old, struct vm_spec *vm)
 {
 	if (old->container.digest[0] && !old->container.volume_size && is_in_stack(vm) &&
-	    (args->pull || strcmp(old->container.image, vm->container.image) != 0) &&
-	    container_ask_abilities(args).has_runtime)
+	    (args->pull || strcmp(old->container.image, vm->container.image) != 0))
 		(void)container_keep_volumes(&vm->container, &old->container, true);
 }
 

@@ -57,8 +57,7 @@ void container_end_uploads(const struct args *args, bool are_used);
 				       struct err *e);
 
 struct container_abilities {
-	struct err error; /* why the others are unknown */
-	bool has_runtime; /* FEATURE_STACK_RUNTIME */
+	struct err error; /* why @encrypts is unknown */
 	bool encrypts;
 };
 

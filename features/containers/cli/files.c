@@ -49,7 +49,6 @@ struct container_abilities container_ask_abilities(const struct args *args)
 	struct container_abilities ret = {0};
 
 	(void)ask_call(args, ASK_READ, "vm.files", ARGS(ARG_STR("name", "none")), &answer, &ret.error);
-	ret.has_runtime = flag_of(answer.result, "has_runtime");
 	ret.encrypts = flag_of(answer.result, "encrypts");
 	rpc_free(&answer);
 	return ret;

@@ -267,11 +267,6 @@ int abandon_method(struct api *api, const struct msgpack_object *params, struct 
 
 	if (method_node_named(api, params, &node, e) < 0)
 		return e->code;
-	if (store_level(api->store) < FEATURE_LATE_REPLICAS) /* earlier engines do not report an unfinished resync */
-		return err_set(e, PROTO_E_CONFLICT,
-			       "node '%s' cannot be abandoned until the rollback window of the upgrade has ended; see "
-			       "kedge volume force --help",
-			       node.name);
 	if (method_node_is_up(api, node.node))
 		return err_set(e, PROTO_E_CONFLICT, "node '%s' is up; only a node that is powered off can be abandoned",
 			       node.name);

@@ -115,14 +115,14 @@ static void save(struct error_count *row, const char *dir)
 		row->saved = row->errors;
 }
 
-void error_counts_sync(struct error_counts *all, const char *dir, bool saves_named)
+void error_counts_sync(struct error_counts *all, const char *dir)
 {
 	for (struct error_count *row = all->v; row < all->v + ARRAY_LEN(all->v); row++) {
 		if (row > all->v && !row->pool[0])
 			continue;
 		if (!row->is_loaded)
 			load(row, dir);
-		else if (memcmp(&row->errors, &row->saved, sizeof row->saved) != 0 && (saves_named || !row->pool[0]))
+		else if (memcmp(&row->errors, &row->saved, sizeof row->saved) != 0)
 			save(row, dir);
 	}
 }

@@ -27,7 +27,7 @@ struct error_counts {
 void error_counts_track(struct error_counts *all, const struct engine_pool *pools, size_t n);
 
 /* [worker] Loads the new rows from the data directory @dir, and saves those that have changed. */
-void error_counts_sync(struct error_counts *all, const char *dir, bool saves_named);
+void error_counts_sync(struct error_counts *all, const char *dir);
 
 /* Adds the errors in @health, after it has reset the counts that have expired, or all with @must_clear. */
 void error_counts_add(struct error_counts *all, const struct volumes_health *health, bool must_clear, uint64_t now_sec);

@@ -35,7 +35,7 @@ void disks_publish(struct api *api, const struct buf *report)
 
 	message_encode(&peer_disks_type, &(struct peer_disks){{report->data, report->len}}, &frame);
 	frame_cb(api, api->self, frame.data, frame.len);
-	node_report_broadcast(api, FEATURE_DEVICE_HEALTH, &frame);
+	node_report_broadcast(api, &frame);
 	buf_free(&frame);
 }
 
@@ -113,8 +113,7 @@ static void imports_step(struct api *api, usec_t now)
 	struct resource_key actor;
 	struct change c = {0};
 
-	if (now < d->imports.next || !controller_is_informed(api) || !node_is_settled(api->node) ||
-	    store_level(api->store) < FEATURE_POOL_IMPORT)
+	if (now < d->imports.next || !controller_is_informed(api) || !node_is_settled(api->node))
 		return;
 	d->imports.next = now + IMPORTS_EVERY;
 	for (node_id_t id = 1; id <= NODES_MAX && !c.n_bodies; id++) {

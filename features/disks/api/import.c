@@ -84,7 +84,6 @@ void import_plan_volume(struct api *api, node_id_t node, const struct unused_fil
 	if (f->pool[0])
 		change_add(c, &command_volume_pool_type, &pool);
 	change_add(c, &command_volume_import_type, &body);
-	change_require_level(c, FEATURE_POOL_IMPORT);
 }
 
 /* These return why the files cannot be imported, or NULL. */
@@ -147,7 +146,6 @@ static const char *plan_replica(struct api *api, node_id_t node, const struct st
 	if (former && !lacks_files(api, v, former->node) && !is_long_down(api, former->node))
 		return "another node is using this replica, so these files are a copy";
 	change_add(c, &command_volume_import_type, &body);
-	change_require_level(c, FEATURE_POOL_IMPORT);
 	o->action = roles[role].action;
 	text_fit(o->text, sizeof o->text, roles[role].text);
 	return NULL;
@@ -193,10 +191,6 @@ static int check_pool(struct api *api, node_id_t node, const char *pool, struct 
 {
 	struct node_pool found;
 
-	if (store_level(api->store) < FEATURE_POOL_IMPORT)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "pool '%s': imports are available once the rollback window of the upgrade has ended",
-			       pool);
 	if (!node)
 		return err_set(e, PROTO_E_NOT_FOUND, "pool '%s': node not found (kedge node ls)", pool);
 	if (!pool[0] || !node_pool(api->node, node, pool_stored(pool), &found))

@@ -117,12 +117,7 @@ static bool take_space(struct api *api, const struct store_volume *v, const stru
 	if (!node_replica_status(api->node, v, r->node, &s) || !s.incarnation ||
 	    !node_pool(api->node, r->node, r->pool, &pool) || pool.report.state != POOL_OK)
 		return false;
-	if (store_level(api->store) >= FEATURE_LATE_REPLICAS)
-		return take_free_space(api, v, r->node, space);
-	if (pool.promised + space->taken[pool.number] + s.has > pool.report.room)
-		return false;
-	space->taken[pool.number] += s.has;
-	return true;
+	return take_free_space(api, v, r->node, space);
 }
 
 /* After a FORCE, an administrator may want to switch back, and has until `replace-after` for that. */
@@ -140,7 +135,7 @@ static bool have_forced_waited(struct api *api, node_id_t node, usec_t now)
 	}
 	if (!has_any || !*since)
 		*since = has_any ? now : 0;
-	return has_any && wait && now - *since >= wait && store_level(api->store) >= FEATURE_LATE_REPLICAS;
+	return has_any && wait && now - *since >= wait;
 }
 
 void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct change *c)
@@ -163,9 +158,8 @@ void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct cha
 		if (!is_due)
 			break;
 		mark = store_report_for(v, r, STORE_SET_ASIDE);
-		change_add(c, command_volume_report_at(store_level(api->store)), &mark);
+		change_add(c, &command_volume_report_type, &mark);
 		add_leave(v, node, "its kept files are set aside, not erased (kedge pool show)", c);
-		change_require_level(c, FEATURE_POOL_IMPORT);
 	}
 	if (!count || is_due || !*since)
 		*since = count && !is_due ? now : 0;
@@ -179,7 +173,7 @@ void kept_plan_rebuild(struct api *api, node_id_t node, struct change *c)
 	struct store_volume v;
 	struct store_node row;
 
-	if (store_level(api->store) < FEATURE_LATE_REPLICAS || !store_node(api->store, node, &row) || row.leaving)
+	if (!store_node(api->store, node, &row) || row.leaving)
 		return;
 	for (size_t cursor = 0; !c->n_bodies && import_next(api, node, &cursor, &f);) {
 		if (!unused_files_are_set_aside(&f) || !store_volume_by_id(api->store, f.label.volume, &v) ||
@@ -255,8 +249,7 @@ int kept_method_discard(struct api *api, const struct msgpack_object *params, st
 		if (r && store_replica_is_kept(r) && may_discard(api, v, "kept replica", c, &p))
 			add_leave(v, node.node, "its data was discarded", c);
 	}
-	if (store_level(api->store) >= FEATURE_POOL_IMPORT)
-		discard_set_aside(api, node.node, c, &p);
+	discard_set_aside(api, node.node, c, &p);
 	pack_end(&p);
 	pack_end(&p);
 	return 0;

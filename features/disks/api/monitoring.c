@@ -281,7 +281,7 @@ static struct trouble *add_unused(struct trouble_list *l, const char *node, cons
 			   what, more);
 }
 
-/* NULL: there are none. An engine of an earlier release only counts them. */
+/* NULL: there are none. The engine lists only the first ones, and counts all. */
 static struct trouble *find_unused(struct trouble_list *l, const struct store_node *node, const struct engine_pool *r)
 {
 	const char *pool = pool_shown(r->name);

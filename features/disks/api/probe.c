@@ -24,7 +24,7 @@ struct probe {
 	uv_work_t work;
 	struct api *api;
 	struct disk_paths paths;
-	bool saves_named, is_smart_stale;
+	bool is_smart_stale;
 	struct error_counts errors;
 	struct volumes_health engine;
 	struct disk_devices devices;
@@ -52,7 +52,7 @@ static void probe_run(uv_work_t *work)
 {
 	struct probe *p = work->data;
 
-	error_counts_sync(&p->errors, p->paths.data_dir, p->saves_named);
+	error_counts_sync(&p->errors, p->paths.data_dir);
 	p->is_smart_stale = p->paths.smart && smart_checked_at(p->paths.smart) + SMART_AGE_MAX < clock_boottime();
 	if (p->is_smart_stale)
 		p->paths.smart = NULL;
@@ -146,7 +146,7 @@ static void pack_report(const struct disks *d, const struct probe *probe, usec_t
 
 /* ---- on the service loop ---- */
 
-static void account(struct disks *d, const struct volumes_health *engine, bool has_level, usec_t now)
+static void account(struct disks *d, const struct volumes_health *engine, usec_t now)
 {
 	error_counts_add(&d->own.errors, engine, d->own.must_clear, clock_wall() / USEC_PER_SEC);
 	d->own.must_clear = false;
@@ -155,17 +155,17 @@ static void account(struct disks *d, const struct volumes_health *engine, bool h
 		d->own.sync_at = now;
 		d->own.slow_syncs = engine->fastest_sync > SLOW_SYNC ? d->own.slow_syncs + 1 : 0;
 	}
-	if (!has_level || engine->unchecked == 0 || engine->unchecked != d->own.unchecked)
+	if (engine->unchecked == 0 || engine->unchecked != d->own.unchecked)
 		d->own.progress_at = now;
 	d->own.unchecked = engine->unchecked;
 }
 
-static void judge(struct api *api, bool has_level)
+static void judge(struct api *api)
 {
 	struct disks *d = disks_of(api);
 	struct volumes_verdict verdict = error_counts_judge(&d->own.errors, clock_wall() / USEC_PER_SEC);
 
-	d->is_failing = verdict.pools[0].is_failing &= has_level;
+	d->is_failing = verdict.pools[0].is_failing;
 	core_set_volumes_verdict(api->core, &verdict);
 }
 
@@ -189,11 +189,9 @@ static void probe_done(uv_work_t *work, int)
 	d->own.errors = p->errors;
 	d->own.is_probing = false;
 	if (!d->is_closed) {
-		bool has_level = store_level(p->api->store) >= FEATURE_DEVICE_HEALTH;
-
 		core_take_volumes_health(p->api->core, &p->engine);
-		account(d, &p->engine, has_level, now);
-		judge(p->api, has_level);
+		account(d, &p->engine, now);
+		judge(p->api);
 		pack_report(d, p, now, &(struct pack){.out = &report});
 		disks_publish(p->api, &report);
 	}
@@ -217,7 +215,6 @@ void disks_probe_step(struct api *api, usec_t now)
 	*p = (struct probe){.work.data = p,
 			    .api = api,
 			    .paths = {"/sys", api->dir, getenv("KEDGE_SMART_DIR")},
-			    .saves_named = store_level(api->store) >= FEATURE_POOL_ERRORS,
 			    .errors = d->own.errors};
 	CHECK(service_queue_work(api->loop, &p->work, probe_run, probe_done) == 0);
 }

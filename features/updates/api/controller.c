@@ -103,7 +103,7 @@ static bool is_needless(const struct decision *d)
 	return d->update->spec.schedule[0] && !d->unconfirmed;
 }
 
-/* What @wanted means for one node. A bare release is its newest build; earlier back ends list no builds. */
+/* What @wanted means for one node. A bare release is its newest build. */
 static const char *resolve(const struct software *s, const char *wanted, char ret[NAME_BYTES_MAX])
 {
 	char known[sizeof s->builds + 2 * NAME_BYTES_MAX], *rest = known;
@@ -387,7 +387,6 @@ static void lead(struct api *api)
 	d.unconfirmed = updates_unconfirmed(all, n);
 	for (size_t i = 0; i < n && d.change.n_bodies == 0; i++)
 		decide(&d, &all[i], is_any_busy);
-	change_require_level(&d.change, FEATURE_HOST_UPDATES);
 	updates_of(api)->is_proposing = controller_propose(api, &d.key, &d.change, proposed_cb, updates_of(api));
 }
 

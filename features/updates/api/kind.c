@@ -80,9 +80,7 @@ static struct update load(struct api *api, const char *name)
 size_t updates_load(struct api *api, struct update ret[UPDATES_MAX])
 {
 	char names[UPDATES_MAX][NAME_BYTES_MAX];
-	size_t n = store_level(api->store) < FEATURE_HOST_UPDATES
-			   ? 0
-			   : store_resource_names(api->store, HOST_UPDATE_KIND, "", names, UPDATES_MAX);
+	size_t n = store_resource_names(api->store, HOST_UPDATE_KIND, "", names, UPDATES_MAX);
 
 	for (size_t i = 0; i < n; i++)
 		ret[i] = load(api, names[i]);

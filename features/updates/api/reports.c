@@ -54,7 +54,7 @@ void updates_publish(struct api *api, const struct software *own)
 
 	message_encode(&software_type, own, &frame);
 	updates_frame(api, api->self, frame.data, frame.len);
-	node_report_broadcast(api, FEATURE_HOST_UPDATES, &frame);
+	node_report_broadcast(api, &frame);
 	buf_free(&frame);
 }
 
@@ -130,9 +130,6 @@ int updates_list_versions(struct api *api, const struct msgpack_object *, struct
 {
 	static const struct software silent = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
 	static const struct software asleep = {.problem = "no report: the node is asleep"};
-	static const struct software old = {
-		.problem = "no report: host updates require cluster feature level 12; finish the upgrade by hand"};
-	const struct software *unknown = store_level(api->store) < FEATURE_HOST_UPDATES ? &old : &silent;
 	struct store_node hosts[NODES_MAX];
 
 	pack_map(out);
@@ -143,7 +140,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *, struct
 
 		if (!s && store_node_is_off(&hosts[i]))
 			s = &asleep;
-		pack_node(hosts[i].name, s ? s : unknown, out);
+		pack_node(hosts[i].name, s ? s : &silent, out);
 	}
 	pack_end(out);
 	pack_witness(api, out);

@@ -38,7 +38,7 @@ struct update_status {
 	uint64_t power;     /* the ID of the last power record */
 	uint64_t confirmed; /* a bit for each node */
 	char target[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
-	/* Stored only with a schedule (FEATURE_HOLDS): */
+	/* Stored only with a schedule: */
 	uint64_t schedule, due;          /* see schedule_step() */
 	uint64_t began;                  /* when the schedule started this run; 0 from its first node on */
 	uint64_t may_recur;              /* the run has failed before a node's drain */

@@ -135,7 +135,7 @@ static struct volumes_verdict add(struct error_counts *all, uint64_t identity, u
 	const struct volumes_health health = {.errors = {{"hdd", count}, {"", count}}};
 
 	error_counts_track(all, &(struct engine_pool){.name = "hdd", .identity = identity}, 1);
-	error_counts_sync(all, "/nonexistent", true);
+	error_counts_sync(all, "/nonexistent");
 	error_counts_add(all, &health, false, now);
 	return error_counts_judge(all, now);
 }
