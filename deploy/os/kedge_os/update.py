@@ -25,7 +25,6 @@ OFFERED = "/var/lib/kedge-os/offered.json"  # the result of the last check
 INCOMING = "/var/lib/kedge-os/incoming"  # files for sysupdate; a partial download stays for the next try
 EXPECTED = "/var/lib/kedge-os/accel"  # of the hypervisor, before the update
 LEFT_AT = "/var/lib/kedge-os/level"  # VERSION=LEVEL: the feature level at which it was last updated
-EARLY_LEVELS = {"0.11.0": 21, "0.10.0": 20}  # of releases that do not write that file
 DPKG_STATUS = "/var/lib/dpkg/status"
 ENTRIES = "/efi/EFI/Linux"
 TRIES = 3  # a power cut uses one
@@ -125,10 +124,9 @@ def left() -> str:
 
 def level_of(version: str) -> int:
     """A feature level that this older version is known to support."""
-    release = release_of(version)
-    if release == release_of(host.version()):
+    if release_of(version) == release_of(host.version()):
         return 9999
-    return max(int(host.setting(LEFT_AT, version) or 0), EARLY_LEVELS.get(release, 0))
+    return int(host.setting(LEFT_AT, version) or 0)
 
 
 # ---- offers ----

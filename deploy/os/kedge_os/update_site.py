@@ -19,7 +19,6 @@ OFFER = PREFIX + "list"  # the signed list that came with files from a directory
 OFFER_MAGIC = b"kedge-os offer\n"
 HUB, HUB_PREFIX = "hub://", "fleet-update-"  # the URL and the names of what `kedge fleet offer` has stored
 STORE = "/var/lib/kedge/images"
-SOURCES_LEVEL = 21
 POLL_S = 2
 
 
@@ -63,12 +62,12 @@ def own_sources() -> dict[str, Record]:
 
 
 def can_download(url: str) -> bool:
-    """An image source takes no password, and a job no proxy from the environment."""
+    """An image source takes no password, a job no proxy from the environment, and kedged must respond."""
     if url == HUB:
         return True
     if os.environ.keys() & {"http_proxy", "https_proxy"} and not update_list.job_setting("proxy"):
         return False
-    return url == update_list.without_login(url) and level() >= SOURCES_LEVEL
+    return url == update_list.without_login(url) and level() > 0
 
 
 def report(progress: str) -> None:

@@ -16,6 +16,7 @@ import image_hosts
 from image_hosts import DAY_S, host, update, update_list, update_site
 
 OLD, RUNNING, NEW = "0.12.0-1", "0.12.0-2", "0.12.0-3"
+CAN_DOWNLOAD = update_site.can_download
 
 
 class BackEnd(unittest.TestCase):
@@ -32,11 +33,12 @@ class BackEnd(unittest.TestCase):
         self.m, self.now = image_hosts.Machine(root), 0
         self.server = self.enterContext(image_hosts.Server(self.publisher.dir))
         self.node = {"name": "n1", "state": "up", "engine": True, "accel": "kvm"}
-        self.view = {"quorum": True, "stale": False, "level": 20, "nodes": [self.node]}  # without image sources
+        self.view = {"quorum": True, "stale": False, "level": 22, "nodes": [self.node]}
         self.answers, self.commands = {}, []
         clock = mock.Mock(monotonic=lambda: self.now, sleep=lambda s: setattr(self, "now", self.now + s))
         self.enterContext(mock.patch.multiple(host, ROOT=root, attempt=self.attempt, time=clock, sync=lambda _: None))
         self.enterContext(mock.patch.dict(os.environ, {"PATH": os.environ["PATH"]}, clear=True))
+        self.can_download = self.enterContext(mock.patch.object(update_site, "can_download", return_value=False))
         for version in (OLD, RUNNING):
             self.m.install(version, self.server.url, self.owner)
         self.m.put(host.NODE_CONF, "[node]\nname = n1\n")
@@ -101,7 +103,7 @@ class BackEnd(unittest.TestCase):
 
     def test_a_url_with_a_password_resumes(self):
         self.m.put(update.URL, self.server.url.replace("//", "//shop:hunter2@"))
-        self.view["level"] = 22
+        self.can_download.side_effect = CAN_DOWNLOAD
         update.refresh()
         self.server.cuts = [1000, 2000, 2000, 3000]
         with self.refused("cannot download"):
@@ -168,15 +170,15 @@ class BackEnd(unittest.TestCase):
         self.assertEqual(self.m.boot(), OLD)
 
     def test_return_only_to_a_release_that_supports_the_level(self):
-        for earlier, level in (("0.11.0-5", 21), ("0.11.1-5", 20)):
-            self.m.rename(self.m.entries()[0], earlier)
-            self.m.put(update.LEFT_AT, "0.11.1-5=20")
-            self.view["level"] = level + 1
+        earlier = "0.11.1-5"
+        self.m.rename(OLD, earlier)
+        for record in ("", earlier + "=21"):
+            self.m.put(update.LEFT_AT, record)
             with self.refused("rollback window has ended"):
                 update.install(earlier)
-            self.view["level"] = level
-            update.download(earlier)
-            self.assertEqual(self.state("previous_level", "reboot"), (str(level), "no"))
+        self.m.put(update.LEFT_AT, earlier + "=22")
+        update.download(earlier)
+        self.assertEqual(self.state("previous_level", "reboot"), ("22", "no"))
 
     def test_withdrawn_version(self):
         update.download(NEW)
