@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Simulated sites for fleet.py, one for each enrolment token on standard input. They use the TLS code and the messages
  * of kedge-fleet, report a change with every ping, and pass every rollout immediately. */
+#include "base/version.h"
 #include "features/fleet/channel.h"
 
 #include <arpa/inet.h>
@@ -40,11 +41,11 @@ static void dial(struct site *s)
 
 static void speak(struct site *s)
 {
-	const struct fleet_report report = {"0.11.0",
+	const struct fleet_report report = {RELEASE_LOWEST,
 					    "operator",
 					    .nodes = 3,
 					    .nodes_up = 3,
-					    .cluster_level = FEATURE_CONVERGENCE,
+					    .cluster_level = CLUSTER_LEVEL,
 					    .vms = (uint32_t)(random_u64() % 10)};
 
 	s->due = clock_boottime() + CHANNEL_PING_EVERY;

@@ -30,7 +30,6 @@ static void tick(struct hub *h, usec_t now)
 
 		expire(s->connection, now);
 		summary.online += site_is_online(s);
-		summary.critical += site_is_online(s) && s->report.critical > 0;
 		summary.unpatched += s->report.security > 0;
 		summary.unchecked += s->credential.key[0] && !s->report.knows_security;
 		summary.awaiting_reboot += s->report.reboots > 0;
@@ -46,8 +45,6 @@ static void tick(struct hub *h, usec_t now)
 	hub_inherit(h);
 	if (hub_step_rollouts(h, now))
 		h->settled = h->listed;
-	if (h->level < FEATURE_CONVERGENCE)
-		return;
 	hub_send_troubles(h, now);
 	hub_keep_reports(h, now);
 	hub_invite_witnesses(h, now);

@@ -33,8 +33,7 @@ struct progress {
 	uint64_t offered, offered_revision;
 	uint64_t allowed_uid, allowed; /* what the site was last told that it may apply */
 	bool is_sent;                  /* @offered, on the current connection */
-	bool has_long_value;
-	bool is_inherited; /* see hub_inherit() */
+	bool is_inherited;             /* see hub_inherit() */
 	usec_t next_permit;
 	struct fleet_result result;
 };
@@ -90,8 +89,8 @@ struct rollout_status {
 struct edition {
 	char *documents; /* NULL: there is none */
 	uint64_t id, version;
-	struct buf secrets;         /* a packed map */
-	uint32_t level, next_level; /* fleet_level_needed() at a new site, and at one that has the other edition */
+	struct buf secrets; /* a packed map */
+	uint32_t level;     /* fleet_level_needed() */
 };
 
 struct rollout {
@@ -117,7 +116,6 @@ struct rollout {
 struct hub {
 	struct web_pipe kedged;
 	struct buf figures, troubles; /* the lists that kedged has */
-	uint32_t level;               /* of the cluster */
 	usec_t next_keep;
 	int epoll;
 	uint64_t listing;         /* complete ones from kedged */
@@ -144,9 +142,10 @@ static inline bool site_is_offline(const struct site *s, usec_t now)
 	       (now > (s->seen ? s->seen : s->added) + HUB_GRACE || (!s->seen && s->kept.is_offline));
 }
 
-static inline bool site_converges(const struct hub *h, const struct site *s)
+/* Why the site is too old to be managed, or NULL. One that this process has not seen may have been upgraded. */
+static inline const char *site_outdated(const struct site *s)
 {
-	return h->level >= FEATURE_CONVERGENCE && s->report.cluster_level >= FEATURE_CONVERGENCE;
+	return s->seen ? fleet_site_outdated(&s->report) : nullptr;
 }
 
 static inline bool site_is_selected(const struct rollout *r, const struct site *s)
@@ -181,8 +180,8 @@ enum fleet_outcome hub_outcome(const struct progress *p);
 /* hub_offers.c */
 /* Bring the digests of @p up to date. */
 void hub_refresh(const struct rollout *r, const struct site *s, struct progress *p);
-/* Why the site cannot take @e; NULL: it can. */
-const char *hub_needs_upgrade(const struct edition *e, const struct site *s, const struct progress *p);
+/* The upgrade for which @r skips the site, or NULL. */
+const char *hub_needs_upgrade(const struct rollout *r, const struct site *s, const struct progress *p);
 /* The next time at which the site may restart a VM. Never, if this node lacks the time zone. */
 usec_t hub_restart_time(const struct rollout *r, const struct site *s, usec_t wall);
 bool hub_is_in_progress(const struct progress *p);

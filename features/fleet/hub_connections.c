@@ -265,16 +265,22 @@ bool hub_call(struct connection *c, const struct fleet_call *call, size_t slots)
 	return false;
 }
 
+/* A site that is too old could ignore a parameter, such as that of a dry run. So no call precedes its report. */
 void hub_relay(struct hub *h, const struct fleet_call *call)
 {
 	struct site *s = hub_find(h, call->site);
-	struct connection *c = s ? s->connection : NULL;
+	struct connection *c = s && site_is_online(s) ? s->connection : NULL;
 	struct fleet_reply refusal = fleet_failure(call->id, c ? PROTO_E_TOO_MANY : PROTO_E_UNREACHABLE, "");
+	const char *outdated = c ? site_outdated(s) : nullptr;
 
-	if (c && hub_call(c, call, FLEET_SITE_CALLS_MAX))
+	if (c && !outdated && hub_call(c, call, FLEET_SITE_CALLS_MAX))
 		return;
 	(void)snprintf(refusal.text, sizeof refusal.text, "site '%s' %s", call->site,
 		       c ? "has too many requests in progress: retry later" : "is offline (kedge fleet status)");
+	if (outdated) {
+		refusal = fleet_failure(call->id, PROTO_E_CONFLICT, "");
+		(void)snprintf(refusal.text, sizeof refusal.text, "site '%s': %s", call->site, outdated);
+	}
 	if (s && !s->credential.key[0])
 		refusal = fleet_failure(call->id, PROTO_E_CONFLICT,
 					"the site is not enrolled: run kedge fleet enrol there");

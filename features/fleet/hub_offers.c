@@ -11,48 +11,41 @@
 
 /* ---- values ---- */
 
-/* Only those that the documents use, so that changing another one applies nothing. True: one is long. */
-static bool pack_used(const struct edition *e, const char *prefix, const struct buf *values, struct pack *p)
+/* Only those that the documents use, so that changing another one applies nothing. */
+static void pack_used(const struct edition *e, const char *prefix, const struct buf *values, struct pack *p)
 {
 	char name[NAME_BYTES_MAX], placeholder[2 * NAME_BYTES_MAX], text[FIELD_LINES_BYTES_MAX + 1];
 	struct unpack u;
 	const struct msgpack_object *map = fleet_open(&u, fleet_view(values)), *key, *value;
-	bool is_long = false;
 
 	for (size_t i = 0; unpack_pair(map, i, &key, &value) && unpack_str(key, name, sizeof name); i++) {
 		(void)snprintf(placeholder, sizeof placeholder, "%s.%s", prefix, name);
-		if (strstr(e->documents, placeholder) && unpack_str(value, text, sizeof text)) {
+		if (strstr(e->documents, placeholder) && unpack_str(value, text, sizeof text))
 			pack_kv_str(p, placeholder, text);
-			is_long |= strlen(text) >= NAME_BYTES_MAX;
-		}
 	}
 	unpack_free(&u);
-	return is_long;
 }
 
 /* A site uses the first value of a name. */
-static bool pack_values(const struct rollout *r, const struct edition *e, const struct site *s, struct pack *p)
+static void pack_values(const struct rollout *r, const struct edition *e, const struct site *s, struct pack *p)
 {
-	bool is_long;
-
 	pack_map(p);
 	pack_kv_str(p, "site.name", s->spec.name);
-	is_long = pack_used(e, "values", &e->secrets, p);
-	is_long |= pack_used(e, "values", &s->spec.values, p);
-	is_long |= pack_used(e, "values", &r->defaults, p);
-	is_long |= pack_used(e, "site.secrets", &s->spec.secrets, p);
+	pack_used(e, "values", &e->secrets, p);
+	pack_used(e, "values", &s->spec.values, p);
+	pack_used(e, "values", &r->defaults, p);
+	pack_used(e, "site.secrets", &s->spec.secrets, p);
 	pack_end(p);
-	return is_long;
 }
 
-static uint64_t digest_for(const struct rollout *r, const struct edition *e, const struct site *s, bool *ret_is_long)
+static uint64_t digest_for(const struct rollout *r, const struct edition *e, const struct site *s)
 {
 	struct buf input = {0};
 	struct unpack u;
 	uint64_t retries;
 
 	buf_printf(&input, "%llu\n", (unsigned long long)e->version);
-	*ret_is_long = pack_values(r, e, s, &(struct pack){.out = &input});
+	pack_values(r, e, s, &(struct pack){.out = &input});
 	if (unpack_u64(unpack_key(fleet_open(&u, fleet_view(&r->retries)), s->spec.name), &retries))
 		buf_printf(&input, "%llu", (unsigned long long)retries);
 	unpack_free(&u);
@@ -71,21 +64,25 @@ void hub_refresh(const struct rollout *r, const struct site *s, struct progress 
 		p->result = (struct fleet_result){0};
 	if (!s->credential.key[0] || !site_is_selected(r, s))
 		return;
-	p->wanted = digest_for(r, &r->current, s, &p->has_long_value);
+	p->wanted = digest_for(r, &r->current, s);
 	if (r->previous.documents)
-		p->fallback = digest_for(r, &r->previous, s, &(bool){false});
+		p->fallback = digest_for(r, &r->previous, s);
 }
 
-/* Such a site would refuse the documents, and would not try again after its upgrade. */
-const char *hub_needs_upgrade(const struct edition *e, const struct site *s, const struct progress *p)
+/* Why the site cannot take @e; NULL: it can. */
+static const char *obstacle(const struct edition *e, const struct site *s)
 {
-	if (!s->seen)
+	if (site_outdated(s))
+		return site_outdated(s);
+	return s->seen && s->report.cluster_level < e->level ? "upgrade it: the documents need a newer release" : NULL;
+}
+
+/* A site that is too old may have drifted since it passed, but an alert there still counts against the version. */
+const char *hub_needs_upgrade(const struct rollout *r, const struct site *s, const struct progress *p)
+{
+	if (hub_outcome(p) == FLEET_ALERTED)
 		return NULL;
-	if (p->has_long_value && s->report.level < FEATURE_AUTOMATION)
-		return "upgrade it for values of more than 63 bytes";
-	if (s->report.cluster_level < (p->result.digest ? e->next_level : e->level))
-		return "upgrade it: the documents need a newer release";
-	return NULL;
+	return hub_outcome(p) == FLEET_PASSED ? site_outdated(s) : obstacle(&r->current, s);
 }
 
 /* ---- permits ---- */
@@ -112,23 +109,9 @@ static void send_permit(const struct rollout *r, const struct site *s, struct pr
 		hub_send(s->connection, &fleet_permit_type, &(struct fleet_permit){r->uid, p->result.digest});
 }
 
-/* A site of an earlier release has put the offer aside until the window opens, or is removed. */
-static void repeat_offer(const struct rollout *r, const struct site *s, struct progress *p, usec_t now)
-{
-	usec_t wall = clock_wall();
-
-	if (now < p->next_permit)
-		return;
-	send_permit(r, s, p, now);
-	if (r->spec.window[0] && hub_restart_time(r, s, wall) != wall)
-		return;
-	p->is_sent = false;
-	p->next_permit = now + FLEET_PERMIT_TIME / 2;
-}
-
 /* ---- offers ---- */
 
-/* A site of an earlier release does not say what it has applied. */
+/* An old record of a site does not say what it has applied. */
 static bool is_behind(const struct rollout *r, const struct progress *p)
 {
 	const struct fleet_result *has = &p->result;
@@ -156,16 +139,14 @@ static void offer(const struct hub *h, const struct rollout *r, uint64_t digest,
 
 	pack_map(&p);
 	pack_key(&p, "values");
-	(void)pack_values(r, e, s, &p);
+	pack_values(r, e, s, &p);
 	pack_flag(&p, "has_window", r->spec.window[0]);
 	pack_flag(&p, "is_revert", r->spec.revert);
-	if (site_converges(h, s)) {
-		pack_kv_u64(&p, "revision", r->revision);
-		pack_flag(&p, "is_late", e->id == r->stored.proven && is_behind(r, progress));
-		pack_flag(&p, "is_proven", progress->result.applied == r->stored.proven && !r->spec.revert);
-		pack_flag(&p, "corrects", r->spec.correct_drift);
-		pack_flag(&p, "prunes", r->spec.prune);
-	}
+	pack_kv_u64(&p, "revision", r->revision);
+	pack_flag(&p, "is_late", e->id == r->stored.proven && is_behind(r, progress));
+	pack_flag(&p, "is_proven", progress->result.applied == r->stored.proven && !r->spec.revert);
+	pack_flag(&p, "corrects", r->spec.correct_drift);
+	pack_flag(&p, "prunes", r->spec.prune);
 	pack_key(&p, "rollouts");
 	pack_array(&p);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
@@ -190,7 +171,7 @@ bool hub_is_in_progress(const struct progress *p)
 static bool is_open(const struct rollout *r, const struct site *s, const struct progress *p)
 {
 	return r->stored.state != FLEET_STOPPED && s->spec.ring + r->stored.awaits_approval <= r->stored.ring &&
-	       !hub_needs_upgrade(&r->current, s, p) &&
+	       !obstacle(&r->current, s) &&
 	       (!r->spec.max_in_progress || r->in_progress < r->spec.max_in_progress || p->result.digest == p->wanted ||
 		p->offered == p->wanted);
 }
@@ -211,22 +192,17 @@ static uint64_t choose(const struct rollout *r, const struct site *s, const stru
 		return 0;
 	if (is_open(r, s, p))
 		return p->wanted;
-	if (proven->id != r->stored.proven || !r->stored.proven_revision || hub_needs_upgrade(proven, s, p))
+	if (proven->id != r->stored.proven || !r->stored.proven_revision || obstacle(proven, s))
 		return 0;
 	if (p->result.digest == digest)
 		return p->result.is_late || p->result.outcome == FLEET_PASSED ? digest : 0;
 	return is_behind(r, p) ? digest : 0;
 }
 
-/* A site that converges keeps the offer, to try again and to find drift. */
-static bool needs_offer(const struct hub *h, const struct rollout *r, const struct site *s, const struct progress *p,
-			uint64_t digest)
+/* A site keeps the offer, to try again and to find drift. */
+static bool needs_offer(const struct rollout *r, const struct progress *p, uint64_t digest)
 {
-	bool has_it = p->result.digest == digest;
-
-	if (!site_converges(h, s))
-		return (!has_it || p->result.outcome == FLEET_PENDING) && !(p->is_sent && p->offered == digest);
-	return (!has_it || p->result.held != r->revision) &&
+	return (p->result.digest != digest || p->result.held != r->revision) &&
 	       !(p->is_sent && p->offered == digest && p->offered_revision == r->revision);
 }
 
@@ -236,16 +212,14 @@ static bool serve(const struct hub *h, struct rollout *r, struct site *s, struct
 	uint64_t digest = choose(r, s, p);
 
 	p->allowed_uid = r->uid;
-	if (digest && needs_offer(h, r, s, p, digest)) {
+	if (digest && needs_offer(r, p, digest)) {
 		r->in_progress += digest == p->wanted && p->offered != digest && p->result.digest != digest;
 		offer(h, r, digest, s, p);
 		return true;
 	}
-	if (site_converges(h, s) && p->allowed != digest) {
+	if (p->allowed != digest) {
 		p->allowed = digest;
 		hub_send(s->connection, &fleet_terms_type, &(struct fleet_terms){r->uid, digest});
-	} else if (digest && p->result.wants_permit && p->result.outcome == FLEET_PENDING && !site_converges(h, s)) {
-		repeat_offer(r, s, p, now);
 	} else if (digest && p->result.wants_permit && p->result.digest == digest) {
 		send_permit(r, s, p, now);
 	}
@@ -268,8 +242,6 @@ void hub_withdraw_deleted(const struct hub *h)
 			if (!p || !p->allowed || p->allowed_uid == h->rollouts[slot].uid)
 				continue;
 			p->allowed = 0;
-			if (site_converges(h, h->sites[i]))
-				hub_send(h->sites[i]->connection, &fleet_terms_type,
-					 &(struct fleet_terms){p->allowed_uid, 0});
+			hub_send(h->sites[i]->connection, &fleet_terms_type, &(struct fleet_terms){p->allowed_uid, 0});
 		}
 }

@@ -158,7 +158,8 @@ static unsigned troubles_of(const struct hub *h, const struct site *s, usec_t no
 
 	if (site_is_offline(s, now))
 		return 1u << FLEET_SITE_OFFLINE;
-	return (unsigned)(s->report.critical > 0) << FLEET_SITE_CRITICAL |
+	return (unsigned)(site_outdated(s) != nullptr) << FLEET_SITE_OFFLINE |
+	       (unsigned)(s->report.critical > 0) << FLEET_SITE_CRITICAL |
 	       (unsigned)(nodes_down(&s->report) > 0) << FLEET_SITE_NODES_DOWN |
 	       (unsigned)(find_failure(h, s) != NULL) << FLEET_SITE_FAILED |
 	       (unsigned)(hub_find_drift(h, s) != NULL) << FLEET_SITE_DRIFTED |
@@ -173,7 +174,9 @@ static void add_trouble(const struct hub *h, const struct site *s, enum fleet_tr
 	const char *name = s->spec.name;
 
 	memcpy(t.site, name, sizeof t.site);
-	if (type == FLEET_SITE_OFFLINE)
+	if (type == FLEET_SITE_OFFLINE && site_is_online(s) && site_outdated(s))
+		(void)snprintf(t.text, sizeof t.text, "site %s is not managed: %s", name, site_outdated(s));
+	else if (type == FLEET_SITE_OFFLINE)
 		(void)snprintf(t.text, sizeof t.text, "site %s is offline", name);
 	else if (type == FLEET_SITE_CRITICAL)
 		(void)snprintf(t.text, sizeof t.text, "site %s has a critical alert: %s", name, s->report.alert);

@@ -30,7 +30,6 @@ struct entry {
 	uint64_t call; /* in progress; 0: none */
 	usec_t next_call;
 	unsigned timeouts;
-	bool was_outdated; /* when it was called */
 };
 
 struct revocation {
@@ -194,9 +193,7 @@ static void take_reply(struct revocation *r, struct entry *e, const struct fleet
 	set_state(r, e, FLEET_REVOKED_PENDING);
 	if (!reply->error)
 		take_success(r, e, reply->result);
-	if (e->was_outdated)
-		set_state(r, e, FLEET_REVOKED_OUTDATED);
-	else if (++e->stored.names_done >= (r->head.subject[0] ? 2 : 1))
+	if (++e->stored.names_done >= (r->head.subject[0] ? 2 : 1))
 		set_state(r, e, e->stored.has_matched ? FLEET_REVOKED_ENDED : FLEET_REVOKED_UNMATCHED);
 }
 
@@ -212,18 +209,16 @@ void hub_take_own_reply(struct hub *h, const struct fleet_reply *reply)
 
 /* ---- calls ---- */
 
-/* An outdated site does only a part, which must not stand for the call after its upgrade. */
 static uint64_t session_of(const struct revocation *r, const struct entry *e)
 {
 	const uint64_t inputs[] = {r->head.id, e->stored.names_done, e->stored.failures};
 
-	return e->was_outdated ? call_new_session() : fnv64(FNV64_START, inputs, sizeof inputs) >> 11 | 1;
+	return fnv64(FNV64_START, inputs, sizeof inputs) >> 11 | 1;
 }
 
-/* An outdated site knows no IDs. */
 static const char *name_for(const struct revocation *r, const struct entry *e)
 {
-	return r->head.subject[0] && !e->stored.names_done && !e->was_outdated ? r->head.subject : r->head.user;
+	return r->head.subject[0] && !e->stored.names_done ? r->head.subject : r->head.user;
 }
 
 static void call(struct hub *h, struct revocation *r, struct entry *e, struct site *s)
@@ -232,7 +227,6 @@ static void call(struct hub *h, struct revocation *r, struct entry *e, struct si
 		.id = HUB_OWN_CALL | ++h->own_calls, .role = NET_ROLE_ADMIN, .method = "login.revoke"};
 	struct buf params = {0};
 
-	e->was_outdated = s->report.cluster_level < FEATURE_HUB_IDENTITY;
 	call_params(ARGS(ARG_STR("user", name_for(r, e)), ARG_SESSION(session_of(r, e), 1)), &params);
 	request.params = fleet_view(&params);
 	memcpy(request.site, s->spec.name, sizeof request.site);
@@ -247,8 +241,7 @@ static void call(struct hub *h, struct revocation *r, struct entry *e, struct si
 /* The site's report shows that another call would end like the last. */
 static bool is_blocked(const struct entry *e, const struct site *s)
 {
-	return (e->stored.state == FLEET_REVOKED_REFUSED && strcmp(s->report.role, "admin") != 0) ||
-	       (e->stored.state == FLEET_REVOKED_OUTDATED && s->report.cluster_level < FEATURE_HUB_IDENTITY);
+	return e->stored.state == FLEET_REVOKED_REFUSED && strcmp(s->report.role, "admin") != 0;
 }
 
 static void advance(struct hub *h, struct revocation *r, struct entry *e, usec_t now)
@@ -267,9 +260,11 @@ static void advance(struct hub *h, struct revocation *r, struct entry *e, usec_t
 	}
 	if (!site_is_online(s))
 		set_state(r, e, FLEET_REVOKED_OFFLINE);
-	else if (e->stored.state == FLEET_REVOKED_OFFLINE)
+	else if (site_outdated(s))
+		set_state(r, e, FLEET_REVOKED_OUTDATED);
+	else if (e->stored.state == FLEET_REVOKED_OFFLINE || e->stored.state == FLEET_REVOKED_OUTDATED)
 		set_state(r, e, FLEET_REVOKED_PENDING);
-	if (site_is_online(s) && now >= e->next_call && !is_blocked(e, s))
+	if (site_is_online(s) && !site_outdated(s) && now >= e->next_call && !is_blocked(e, s))
 		call(h, r, e, s);
 }
 

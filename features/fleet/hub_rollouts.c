@@ -41,9 +41,7 @@ static bool is_awaited(const struct site *s, const struct progress *p, usec_t no
 static void explain_delay(const struct rollout *r, const struct site *s, const struct progress *p, struct err *ret)
 {
 	usec_t wall = clock_wall(), opens = p->result.wants_permit ? hub_restart_time(r, s, wall) : wall;
-	const char *note = r->spec.restart && s->report.level < FEATURE_AUTOMATION
-				   ? "; the site must be upgraded to restart VMs"
-				   : "";
+	const char *note = "";
 	char time[32] = "";
 
 	if (p->result.wants_permit && !r->spec.restart && hub_outcome(p) == FLEET_PENDING)
@@ -117,7 +115,7 @@ static void count_unfinished(struct rollout *r, const struct site *s, const stru
 
 static void count_site(struct rollout *r, const struct site *s, const struct progress *p, usec_t now, struct census *c)
 {
-	const char *upgrade = hub_outcome(p) == FLEET_PASSED ? NULL : hub_needs_upgrade(&r->current, s, p);
+	const char *upgrade = hub_needs_upgrade(r, s, p);
 
 	if (upgrade || lacks_value(p)) {
 		r->rings[s->spec.ring].incomplete++;
@@ -258,7 +256,6 @@ static bool is_blocked(struct rollout *r, const struct fleet_decision *d, const 
 static void decide(struct hub *h, struct rollout *r, struct census *c)
 {
 	struct fleet_decision d = {.state = FLEET_STOPPED, .ring = ring_reached(&r->stored, &c->status)};
-	bool converges = h->level >= FEATURE_CONVERGENCE;
 
 	if (!c->failure.code) {
 		hub_find_rival(h, r, &c->failure);
@@ -270,11 +267,11 @@ static void decide(struct hub *h, struct rollout *r, struct census *c)
 	c->status.state = d.state;
 	c->status.ring = d.ring;
 	c->status.awaits_approval = d.awaits_approval;
-	c->status.is_blocked = converges && is_blocked(r, &d, c, clock_boottime());
+	c->status.is_blocked = is_blocked(r, &d, c, clock_boottime());
 	c->status.tolerate = r->spec.tolerate;
 	c->status.proven = d.state == FLEET_COMPLETE ? r->current.id : r->stored.proven;
 	c->status.proven_revision = r->stored.proven_revision;
-	if (converges && d.state == FLEET_COMPLETE && (r->stored.proven != r->current.id || !r->stored.proven_revision))
+	if (d.state == FLEET_COMPLETE && (r->stored.proven != r->current.id || !r->stored.proven_revision))
 		c->status.proven_revision = r->revision;
 }
 
@@ -320,7 +317,7 @@ static struct rollout *next_created(struct hub *h, const struct rollout *after)
 	return next;
 }
 
-/* In the order of their creation, because a site of an earlier release refuses what refers to a later arrival. */
+/* In the order of their creation, so that a site rarely waits for what another rollout defines. */
 bool hub_step_rollouts(struct hub *h, usec_t now)
 {
 	bool are_stored = true;

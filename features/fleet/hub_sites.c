@@ -119,7 +119,6 @@ void hub_take_row(struct hub *h, const struct fleet_row *row)
 {
 	h->is_listing = row->kind[0] != '\0';
 	h->listed = h->is_listing ? h->listed : row->revision;
-	h->level = h->is_listing ? h->level : row->level;
 	if (!h->is_listing)
 		end_listing(h);
 	else if (strcmp(row->kind, FLEET_SITE_KIND) == 0)

@@ -10,7 +10,7 @@ static const char *health_of(const struct site *s)
 {
 	if (!site_is_online(s))
 		return s->credential.key[0] ? "offline" : "unenrolled";
-	return s->report.critical ? "critical" : s->report.warnings ? "warning" : "ok";
+	return s->report.critical ? "critical" : s->report.warnings || site_outdated(s) ? "warning" : "ok";
 }
 
 static void pack_updates(const struct fleet_report *r, struct pack *p)
@@ -77,8 +77,11 @@ static const char *failover_of(const struct fleet_report *r)
 	return r->risk[0] ? "at-risk" : r->is_unverified ? "unverified" : "ok";
 }
 
+/* A release that is too old counts as one more alert, and only a critical one precedes it. */
 static void pack_report(const struct fleet_report *r, struct pack *p)
 {
+	const char *outdated = fleet_site_outdated(r), *alert = outdated && !r->critical ? outdated : r->alert;
+
 	pack_map(p);
 	pack_kv_str(p, "role", r->role);
 	pack_kv_bool(p, "delegate_identity", r->delegates_identity);
@@ -90,8 +93,8 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_u64(p, "vms", r->vms);
 	pack_kv_u64(p, "vms_running", r->vms_running);
 	pack_kv_u64(p, "vms_not_up", r->vms_not_up);
-	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);
-	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
+	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical + (outdated != nullptr));
+	pack_kv_str(p, "alert", alert[0] ? alert : NULL);
 	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
 	pack_kv_str(p, "failover", failover_of(r));
 	pack_kv_str(p, "risk", r->risk[0] ? r->risk : NULL);
@@ -119,15 +122,14 @@ static void pack_result(const struct rollout *r, const struct site *s, const str
 	static const char *const names[FLEET_OUTCOMES] = {"pending", "soaking", "passed", "refused", "alerted"};
 	bool is_current = at->result.digest == at->wanted,
 	     is_previous = !is_current && at->fallback && at->result.digest == at->fallback;
-	const char *reason = is_current || is_previous ? at->result.text : "";
+	const char *upgrade = hub_needs_upgrade(r, s, at), *text = is_current || is_previous ? at->result.text : "";
+	const char *reason = upgrade ? upgrade : text;
 
-	if (hub_outcome(at) != FLEET_PASSED && hub_needs_upgrade(&r->current, s, at))
-		reason = hub_needs_upgrade(&r->current, s, at);
 	pack_map(p);
 	pack_kv_str(p, "name", r->spec.name);
-	pack_kv_str(p, "state", s->seen ? names[hub_outcome(at)] : "unknown");
+	pack_kv_str(p, "state", s->seen ? names[upgrade ? FLEET_PENDING : hub_outcome(at)] : "unknown");
 	pack_kv_str(p, "reason", reason[0] ? reason : NULL);
-	if (is_previous)
+	if (is_previous && !site_outdated(s))
 		pack_kv_str(p, "previous", names[at->result.outcome]);
 	if (at->result.drift[0])
 		pack_kv_str(p, "drift", at->result.drift);

@@ -51,10 +51,9 @@ static void read_editions(struct rollout *r, const struct msgpack_object *secret
 	(void)fleet_check_documents(r->current.documents, &r->parsed, &r->mistake);
 	if (has_previous && !r->spec.revert && fleet_check_documents(previous, &earlier, &(struct err){0}) == 0) {
 		set_edition(r, previous, &r->previous);
-		r->previous.level = r->previous.next_level = fleet_level_needed(&earlier, NULL);
+		r->previous.level = fleet_level_needed(&earlier);
 	}
-	r->current.level = fleet_level_needed(&r->parsed, NULL);
-	r->current.next_level = fleet_level_needed(&r->parsed, &earlier);
+	r->current.level = fleet_level_needed(&r->parsed);
 	buf_free(&earlier);
 }
 

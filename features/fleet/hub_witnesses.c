@@ -10,7 +10,7 @@
 
 static bool is_host(const struct site *s)
 {
-	return s->spec.witness_address[0] && site_is_online(s) && s->report.is_witness_host;
+	return s->spec.witness_address[0] && site_is_online(s) && s->report.is_witness_host && !site_outdated(s);
 }
 
 /* A site returns to the host that has begun its witness. */
@@ -42,7 +42,7 @@ void hub_invite_witnesses(struct hub *h, usec_t now)
 			s->lacks_witness_since = 0;
 		else if (!s->lacks_witness_since)
 			s->lacks_witness_since = now;
-		if (!s->report.wants_witness || !site_is_online(s) || now < s->next_invitation ||
+		if (!s->report.wants_witness || !site_is_online(s) || site_outdated(s) || now < s->next_invitation ||
 		    n++ >= INVITES_PER_TICK)
 			continue;
 		host = choose_host(h, s);

@@ -83,7 +83,7 @@ TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, rev
      F(BOOL, is_revocation));
 #undef S
 #define S struct fleet_summary
-TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem),
+TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, reserved), F(BOOL, is_connected), F(STR, problem),
      F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot), F(U32, at_risk), F(U32, drifted), F(U32, unrevoked),
      F(U32, unchecked));
 #undef S

@@ -28,6 +28,7 @@
 #define FLEET_STATE_KEY            "state"         /* among the write-only values of a site or a link */
 #define FLEET_IMAGE_PREFIX         "fleet-update-" /* in the names of the hub's images that its sites can read */
 #define FLEET_PIECE_BYTES_MAX      (256u << 10)
+#define FLEET_PROBE_ID             UINT64_MAX /* see struct fleet_hub_release */
 #define FLEET_BUSY_TEXT            "the hub is busy with other downloads: retry later"
 
 enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
@@ -61,7 +62,7 @@ enum fleet_message {
 	FLEET_PIECE,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
-/* Of a refusal. An earlier release leaves it unknown. */
+/* Of a refusal. An old record of a site leaves it unknown. */
 enum fleet_cause : uint32_t { FLEET_CAUSE_UNKNOWN, FLEET_CAUSE_OTHER, FLEET_CAUSE_VALUE };
 
 /* ---- between a hub and a site ---- */
@@ -81,7 +82,7 @@ struct fleet_reply {
 	uint32_t error; /* a PROTO_E_*, negated */
 	char text[ANSWER_BYTES_MAX];
 	struct message_bin result;
-	bool has_keys; /* false from a release without them */
+	bool has_keys; /* true in every failure; a hub of release 0.12 reads it */
 	struct err_keys keys;
 };
 
@@ -110,15 +111,15 @@ struct fleet_report {
 	char alert[REASON_BYTES_MAX]; /* the most severe one */
 	bool has_backups;
 	uint32_t backup_alerts, policies, violations, exempted;
-	uint32_t level;                     /* the highest that its leader supports; 0 below FEATURE_AUTOMATION */
+	uint32_t level;                     /* the highest that its leader supports */
 	bool knows_updates, knows_security; /* of every node */
 	uint32_t updates, security;         /* the most that a node has pending */
 	uint32_t reboots;                   /* nodes that need one */
 	uint32_t nodes_asleep;
 	uint32_t clean, vulnerable, unknown; /* systems, by the last scan */
 	struct fleet_month months[FLEET_MONTHS];
-	uint32_t cluster_level;      /* 0 below FEATURE_CONVERGENCE */
-	char risk[REASON_BYTES_MAX]; /* why it would not survive the failure of a node; "": it would, or is too old */
+	uint32_t cluster_level;      /* 0 from a witness host, and from some sites that are too old */
+	char risk[REASON_BYTES_MAX]; /* why it would not survive the failure of a node; "": it would */
 	bool wants_witness;
 	bool is_witness_host;
 	uint32_t witnesses;  /* that such a host runs */
@@ -131,8 +132,8 @@ struct fleet_offer {
 	char rollout[NAME_BYTES_MAX];
 	uint64_t uid, digest, soak;
 	struct message_bin documents;
-	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], has_window, is_revert: true or
-	 * absent}. From FEATURE_CONVERGENCE also {revision}, and the flags is_late, is_proven, corrects and prunes. */
+	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], revision}, and the flags
+	 * has_window, is_revert, is_late, is_proven, corrects and prunes, which are true or absent. */
 	struct message_bin context;
 };
 
@@ -195,7 +196,7 @@ struct fleet_row {
 	struct message_bin spec, secret, status;
 	struct message_bin values;          /* of a rollout: a packed map of its secrets */
 	struct message_bin previous_values; /* the same for FLEET_PREVIOUS_KEY */
-	uint32_t level;                     /* of the cluster, at the end of the list */
+	uint32_t level;                     /* of the cluster, at the end of the list; for release 0.12 */
 };
 
 /* Replaces the status of a rollout, or FLEET_STATE_KEY of a site, a revocation or the link. */
@@ -210,8 +211,9 @@ struct fleet_save {
 
 /* Every second. */
 struct fleet_summary {
-	uint32_t online, offline, critical; /* sites of a hub */
-	bool is_connected;                  /* a site */
+	uint32_t online, offline; /* sites of a hub */
+	uint32_t reserved;
+	bool is_connected; /* a site */
 	char problem[REASON_BYTES_MAX];
 	uint64_t settled; /* a hub: the stored states of its rollouts account for the log up to this index */
 	uint32_t unpatched, awaiting_reboot; /* sites of a hub, by their last reports */
@@ -280,9 +282,9 @@ struct fleet_record {
 	char before[FLEET_ALERT_SET_BYTES];    /* the alerts before this version was applied */
 	char tolerated[FLEET_ALERT_SET_BYTES]; /* those before the first version that has not passed */
 	bool is_unproven;                      /* a version was applied, and none has passed since */
-	char objects[FLEET_OBJECTS_BYTES];     /* while it soaks, and from FEATURE_CONVERGENCE afterwards */
+	char objects[FLEET_OBJECTS_BYTES];     /* an old record has them only while it soaks */
 	char stopped[FLEET_ALERT_SET_BYTES];   /* "NAME " for each VM that was stopped for a new system disk */
-	bool converges;                        /* the offer was of FEATURE_CONVERGENCE */
+	bool converges;                        /* set by every offer; release 0.12 reads it after a rollback */
 	bool is_applied;                       /* this version */
 };
 

@@ -2,6 +2,8 @@
  * The entries of a revocation, as kedged and kedge-fleet both read them. */
 #include "features/fleet/protocol.h"
 
+#include "base/version.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -37,13 +39,13 @@ bool fleet_revoked_subject(const char *user, const struct msgpack_object *result
 	return true;
 }
 
-/* The empty result is that of a repeated request. An earlier release succeeds with any name, and counts only logins. */
+/* The empty result is that of a repeated request. */
 void fleet_revoked_add(struct fleet_revoked *entry, const char *user, const struct msgpack_object *result)
 {
 	add_count(result, "revoked", &entry->logins);
 	add_count(result, "sessions", &entry->sessions);
 	add_count(result, "tokens", &entry->tokens);
-	entry->has_matched |= entry->logins > 0 || unpack_key(result, "sessions") || !unpack_key(result, "revoked");
+	entry->has_matched = true;
 	(void)fleet_revoked_subject(user, result, entry->detail, sizeof entry->detail);
 }
 
@@ -54,7 +56,8 @@ const char *fleet_revoked_reason(enum fleet_revoked_state state)
 		[FLEET_REVOKED_OFFLINE] = "gets it when it returns",
 		[FLEET_REVOKED_REFUSED] =
 			"has not given the hub the role admin: run `kedge login rm --user NAME` there",
-		[FLEET_REVOKED_OUTDATED] = "has ended only logins and sessions with exactly this name: upgrade it",
+		[FLEET_REVOKED_OUTDATED] =
+			"is too old: upgrade it to Kedge " RELEASE_LOWEST ", or run `kedge login rm --user NAME` there",
 		[FLEET_REVOKED_FAILED] = "has failed to apply it, and is asked again every minute",
 		[FLEET_REVOKED_REMOVED] = "left the fleet before it got it",
 	};

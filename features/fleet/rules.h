@@ -1,12 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The parts of a fleet without I/O: untrusted results and the order of rings. [any] */
+ * The parts of a fleet without I/O: untrusted results, releases that are too old, and the order of rings. [any] */
 #ifndef KEDGE_FLEET_RULES_H
 #define KEDGE_FLEET_RULES_H
 
+#include "base/version.h"
 #include "features/fleet/protocol.h"
+
+#define FLEET_OLD_HUB_TEXT "the hub is too old for this site: upgrade the hub to Kedge " RELEASE_LOWEST
 
 /* Append a site's result without control characters. False: it is not a map that JSON can represent. */
 bool fleet_sanitize(struct message_bin result, struct buf *ret);
+
+/* Why the hub cannot manage the site that has sent @r, to follow "site NAME: ". NULL: it can. */
+const char *fleet_site_outdated(const struct fleet_report *r);
+
+/* What a site knows of its hub on one connection. A hub does not state its release, so the site sends a probe: a
+ * fleet_read with FLEET_PROBE_ID, which hubs before release 0.12 ignore. */
+struct fleet_hub_release {
+	bool is_supported;
+	unsigned probes; /* sent so far */
+};
+
+/* For each response to a ping. True: the caller sends a probe. */
+bool fleet_hub_needs_probe(struct fleet_hub_release *hub);
+/* FLEET_OLD_HUB_TEXT once the hub has ignored several probes; otherwise NULL. */
+const char *fleet_hub_outdated(const struct fleet_hub_release *hub);
+/* True: @offer has no revision, so the hub is too old to withdraw it. The site sends @ret, and applies nothing. */
+bool fleet_decline_offer(const struct fleet_offer *offer, struct fleet_result *ret);
 
 /* The enrolled sites of one ring that a rollout selects. */
 struct fleet_ring {

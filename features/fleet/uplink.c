@@ -95,6 +95,7 @@ static void reconnect(struct uplink *u)
 	struct err e = {0};
 
 	buf_free(&u->reported);
+	u->release = (struct fleet_hub_release){0};
 	problem = dial(u, &e);
 	if (!problem[0])
 		log_info("connected to the hub as site %s", u->link.site);

@@ -41,6 +41,7 @@ struct uplink {
 	struct buf witnesses;                  /* a queue of fleet_witness */
 	char inviting_node[ADDRESS_BYTES_MAX]; /* has issued the token for a witness */
 	struct channel hub;
+	struct fleet_hub_release release;
 	usec_t heard, pinged, next_summary;
 	struct fleet_summary summary;
 	struct buf offers;                          /* a queue of messages */

@@ -106,8 +106,8 @@ enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struc
 	for (size_t i = 0; (alert = unpack_at(alerts, i)); i++)
 		has_lost_node |= is_about_node(alert) && is_new(r, alert, false);
 	for (size_t i = 0; (alert = unpack_at(alerts, i)); i++) {
-		bool counts = !r->converges || is_own(r, alert);
-		bool is_doubtful = r->converges && has_lost_node && !is_about_node(alert);
+		bool counts = is_own(r, alert);
+		bool is_doubtful = has_lost_node && !is_about_node(alert);
 
 		if (!is_new(r, alert, is_due) || (is_due && !counts))
 			continue;

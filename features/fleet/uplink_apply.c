@@ -17,11 +17,6 @@ static bool says(const struct msgpack_object *map, const char *key, const char *
 	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, value) == 0;
 }
 
-static bool converges(const struct task *t)
-{
-	return unpack_key(t->context, "revision") != NULL;
-}
-
 /* ---- the documents ---- */
 
 /* An earlier host update cannot undo a later one, and would install it again. False: no document is left. */
@@ -73,12 +68,9 @@ static const struct msgpack_object *submit(struct uplink *u, const struct task *
 		return NULL;
 	}
 	call_pack(&p, ARGS(ARG_IF(how != SUBMIT_APPLY, ARG_BOOL("dry_run", true)), ARG_NEW_SESSION));
-	if (converges(t)) {
-		pack_kv_bool(&p, "prefetch", how == SUBMIT_PREPARE);
-		pack_kv_str(&p, "system_disks",
-			    unpack_key(t->context, "is_proven") && !t->is_unproven && !t->is_correction ? "replace"
-													: "keep");
-	}
+	pack_kv_bool(&p, "prefetch", how == SUBMIT_PREPARE);
+	pack_kv_str(&p, "system_disks",
+		    unpack_key(t->context, "is_proven") && !t->is_unproven && !t->is_correction ? "replace" : "keep");
 	(void)snprintf(user, sizeof user, "rollout:%s", t->offer.rollout);
 	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
 }
@@ -90,7 +82,7 @@ bool uplink_find_drift(struct uplink *u, struct fleet_record *r, const struct ta
 	bool is_known = !call_is_transient(answer.error.code) && answer.error.code != PROTO_E_NOT_YET;
 	struct buf text = {0};
 
-	if (!r->objects[0]) /* an earlier release has forgotten them, and a prune needs them */
+	if (!r->objects[0]) /* an old record lacks them, and a prune needs them */
 		(void)uplink_note_objects(r, changes);
 	buf_printf(&text, "%s", answer.error.text);
 	for (size_t i = 0; (change = unpack_at(changes, i)); i++) {
@@ -200,7 +192,7 @@ static int prepare(struct uplink *u, struct fleet_record *r, const struct task *
 	struct err disruption = {0};
 
 	r->result.wants_permit = false;
-	if (r->stopped[0] || (!converges(t) && !unpack_key(t->context, "has_window")))
+	if (r->stopped[0])
 		return 0;
 	find_disruption(t, submit(u, t, SUBMIT_PREPARE, &answer), &disruption);
 	*e = answer.error;

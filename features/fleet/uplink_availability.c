@@ -30,7 +30,6 @@ static void add_row(const struct msgpack_object *row, struct fleet_month *m)
 	m->interruptions += (uint32_t)interruptions;
 }
 
-/* The method fails below FEATURE_INTERRUPTIONS, which leaves @m without VMs. */
 static void read_vms(struct uplink *u, struct fleet_month *m)
 {
 	const struct msgpack_object *rows;

@@ -42,14 +42,13 @@ static void mark_vm(const char *name, char ret[16])
 	(void)snprintf(ret, 16, "%08x ", crc32c(0, name, strlen(name)));
 }
 
-/* A changed secret leaves the revision of a VM as it is, so that VM is restarted once. @restarted is NULL below
- * FEATURE_CONVERGENCE. */
+/* A changed secret leaves the revision of a VM as it is, so that VM is restarted once. */
 static bool may_gain(const struct verdict *vm, bool is_outdated, const char *restarted)
 {
 	char mark[16];
 
 	mark_vm(vm->name, mark);
-	return is_outdated || (restarted && !strstr(restarted, mark));
+	return is_outdated || !strstr(restarted, mark);
 }
 
 static struct verdict judge(const struct msgpack_object *object, const char *restarted)
@@ -131,7 +130,7 @@ static void restart(struct uplink *u, struct soak *soak, struct verdict *vm)
 bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret)
 {
 	struct soak *soak = &u->soaks[r - u->records];
-	struct verdict v = find_worst(u, r->objects, r->converges ? soak->restarted : NULL, &soak->is_updating);
+	struct verdict v = find_worst(u, r->objects, soak->restarted, &soak->is_updating);
 	usec_t now = clock_boottime();
 	char text[sizeof v + 4] = "";
 

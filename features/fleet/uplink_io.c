@@ -29,8 +29,7 @@ static void load(struct uplink *u, struct message_bin state)
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX && at < state.n; i++, at += used) {
 		CHECK(message_decode(&fleet_record_type, state.p + at, state.n - at, &u->records[i], &used) == 0);
 		u->soaks[i].applied = u->soaks[i].began = clock_boottime();
-		if (u->records[i].result.outcome == FLEET_SOAKING &&
-		    !u->records[i].objects[0]) /* from an older release */
+		if (u->records[i].result.outcome == FLEET_SOAKING && !u->records[i].objects[0]) /* an old record */
 			u->records[i].result.outcome = FLEET_PENDING;
 	}
 }
@@ -106,6 +105,23 @@ static bool relay(struct uplink *u, struct fleet_call *call)
 	return false;
 }
 
+/* The link's status and an alert show a hub that is too old. The report takes that alert to the hub. */
+static void check_release(struct uplink *u, struct message_bin frame)
+{
+	struct fleet_piece piece;
+	struct fleet_ping pong;
+	const char *outdated;
+
+	if (fleet_decode(&fleet_piece_type, frame, &piece))
+		u->release.is_supported = true;
+	else if (!fleet_decode(&fleet_ping_type, frame, &pong))
+		return;
+	else if (fleet_hub_needs_probe(&u->release))
+		web_pipe_put(&u->hub.pipe, &fleet_read_type, &(struct fleet_read){.id = FLEET_PROBE_ID});
+	outdated = fleet_hub_outdated(&u->release);
+	text_fit(u->summary.problem, sizeof u->summary.problem, outdated ? outdated : "");
+}
+
 /* Terms keep their place among the offers. */
 static void take_order(struct uplink *u, struct message_bin frame)
 {
@@ -114,8 +130,9 @@ static void take_order(struct uplink *u, struct message_bin frame)
 	struct fleet_terms terms;
 	struct fleet_piece piece;
 
-	if (fleet_decode(&fleet_piece_type, frame, &piece) && piece.data.n <= FLEET_PIECE_BYTES_MAX &&
-	    u->kedged.out.len <= CHANNEL_QUEUE_BYTES_MAX)
+	check_release(u, frame);
+	if (fleet_decode(&fleet_piece_type, frame, &piece) && piece.id != FLEET_PROBE_ID &&
+	    piece.data.n <= FLEET_PIECE_BYTES_MAX && u->kedged.out.len <= CHANNEL_QUEUE_BYTES_MAX)
 		web_pipe_put(&u->kedged, &fleet_piece_type, &piece);
 	if (fleet_decode(&fleet_offer_type, frame, &offer))
 		message_encode(&fleet_offer_type, &offer, &u->offers);
@@ -172,7 +189,7 @@ static void serve_hub(struct uplink *u)
 		u->heard = clock_boottime();
 	while (is_alive && (rc = web_pipe_next(&u->hub.pipe, FLEET_FRAME_BYTES_MAX, &frame)) == 0)
 		is_alive = take_frame(u, frame);
-	if (rc != -EAGAIN)
+	if (rc != -EAGAIN || !channel_flush(&u->hub))
 		channel_close(&u->hub);
 }
 

@@ -95,8 +95,6 @@ static void add_failover(const struct uplink *u, const struct msgpack_object *st
 	char text[PATH_BYTES_MAX];
 	bool survives = true;
 
-	if (number(status, "level") < FEATURE_CONVERGENCE)
-		return;
 	r->cluster_level = number(status, "level");
 	(void)unpack_bool(unpack_key(status, "survives_node_failure"), &survives);
 	if (!survives && unpack_str(unpack_key(status, "may_fail"), text, sizeof text))

@@ -18,8 +18,6 @@
 
 static void conclude(struct uplink *u, struct fleet_record *r, enum fleet_outcome outcome, const char *text)
 {
-	if (outcome != FLEET_SOAKING && !r->converges)
-		r->objects[0] = '\0';
 	r->result.outcome = outcome;
 	r->result.is_stuck = false;
 	(void)snprintf(r->result.text, sizeof r->result.text, "%s%.380s",
@@ -47,8 +45,7 @@ static bool watch_objects(struct uplink *u, struct fleet_record *r)
 		u->soaks[r - u->records].applied = clock_boottime();
 	if (now.text[0] || r->result.text[0])
 		u->soaks[r - u->records].began = clock_boottime();
-	now.is_stuck =
-		r->converges && now.text[0] && clock_boottime() - u->soaks[r - u->records].applied >= RECOVERY_TIME;
+	now.is_stuck = now.text[0] && clock_boottime() - u->soaks[r - u->records].applied >= RECOVERY_TIME;
 	if (strcmp(now.text, r->result.text) != 0 || now.is_stuck != r->result.is_stuck ||
 	    now.wants_permit != r->result.wants_permit) {
 		r->result = now;
@@ -128,10 +125,11 @@ static void take_offer(struct uplink *u, const struct fleet_offer *offer)
 		u->held[r - u->records].offer.len = 0;
 		message_encode(&fleet_offer_type, offer, &u->held[r - u->records].offer);
 		u->held[r - u->records].compared = u->soaks[r - u->records].retry_at = 0;
-		r->converges = unpack_u64(unpack_key(t.context, "revision"), &r->result.held);
+		r->converges = true;
+		(void)unpack_u64(unpack_key(t.context, "revision"), &r->result.held);
 		if (r->result.digest != offer->digest)
 			begin(u, r, &t);
-		else if (r->converges)
+		else
 			uplink_send(u, &fleet_result_type, &r->result);
 	}
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
@@ -143,12 +141,16 @@ static void take_offer(struct uplink *u, const struct fleet_offer *offer)
 static void take_offers(struct uplink *u)
 {
 	struct buf queue = u->offers; /* more can arrive meanwhile */
+	struct fleet_result declined;
 	struct fleet_offer offer;
 
 	u->offers = (struct buf){0};
 	for (size_t at = 0, used; at < queue.len; at += used) {
 		CHECK(message_decode(&fleet_offer_type, queue.data + at, queue.len - at, &offer, &used) == 0);
-		take_offer(u, &offer);
+		if (fleet_decline_offer(&offer, &declined))
+			uplink_send(u, &fleet_result_type, &declined);
+		else
+			take_offer(u, &offer);
 	}
 	buf_free(&queue);
 }
@@ -191,7 +193,7 @@ static void note_applied(struct uplink *u, struct fleet_record *r, const struct 
 	buf_append(&documents, "", 1);
 	r->is_applied = true;
 	r->result.cause = FLEET_CAUSE_OTHER;
-	r->result.applied = r->converges ? fleet_documents_id((char *)documents.data) : 0;
+	r->result.applied = fleet_documents_id((char *)documents.data);
 	r->result.applied_revision = r->result.held;
 	buf_free(&documents);
 	conclude(u, r, FLEET_SOAKING, "");
@@ -218,7 +220,7 @@ static void attempt(struct uplink *u, struct fleet_record *r, const struct task 
 	uplink_start_stopped(u, r, rc == 0 ? t : NULL);
 	if (rc == 0)
 		note_applied(u, r, t);
-	else if (r->converges && err_is(&e, DETAIL_REFERENCE))
+	else if (err_is(&e, DETAIL_REFERENCE))
 		await(u, r, &e);
 	else
 		refuse(u, r, &e);
@@ -226,8 +228,8 @@ static void attempt(struct uplink *u, struct fleet_record *r, const struct task 
 
 static bool is_unapplied(const struct fleet_record *r)
 {
-	return r->result.outcome == FLEET_PENDING || (r->converges && r->result.outcome == FLEET_REFUSED &&
-						      !r->is_applied && r->result.cause != FLEET_CAUSE_VALUE);
+	return r->result.outcome == FLEET_PENDING ||
+	       (r->result.outcome == FLEET_REFUSED && !r->is_applied && r->result.cause != FLEET_CAUSE_VALUE);
 }
 
 /* Once VMs are stopped, the site finishes without the hub. */
@@ -278,7 +280,7 @@ static void pursue(struct uplink *u, struct fleet_record *r, const struct msgpac
 	t.is_unproven = r->is_unproven;
 	t.is_correction = r->result.is_late && r->result.applied && !unpack_key(t.context, "is_late");
 	(void)unpack_u64(unpack_key(status, "applied"), &index);
-	if (r->converges && r->result.outcome == FLEET_PASSED)
+	if (r->result.outcome == FLEET_PASSED)
 		compare(u, r, &t, index);
 	if (is_unapplied(r) && is_due(u, r))
 		attempt(u, r, &t, unpack_key(status, "alerts"));

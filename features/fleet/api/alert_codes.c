@@ -21,8 +21,8 @@ const struct alert_type fleet_alerts[] = {
 	},
 	[ALERT_FLEET_SITES_OFFLINE] = {
 		.code = "fleet-sites-offline", .severity = ALERT_WARNING,
-		.cause = "An enrolled site has not been connected to this hub for two minutes.",
-		.remedy = "check the power, quorum and uplink of the site; `kedge fleet status SITE` has its last report",
+		.cause = "An enrolled site has not been connected to this hub for two minutes, or is too old for it.",
+		.remedy = "check the power, quorum, uplink and release of the site; `kedge fleet status SITE` has its last report",
 	},
 	[ALERT_FLEET_SITES_CRITICAL] = {
 		.code = "fleet-sites-critical", .severity = ALERT_WARNING,
@@ -56,8 +56,8 @@ const struct alert_type fleet_alerts[] = {
 	},
 	[ALERT_FLEET_HUB_UNREACHABLE] = {
 		.code = "fleet-hub-unreachable", .severity = ALERT_WARNING,
-		.cause = "This site has not been connected to its hub for five minutes. VMs are unaffected.",
-		.remedy = "check the uplink, and that the hub still lists this site; see `kedge fleet-link show hub`",
+		.cause = "This site has not been connected to its hub for five minutes, or the hub is too old for it. VMs are unaffected.",
+		.remedy = "check the uplink, the release of the hub, and that it still lists this site; see `kedge fleet-link show hub`",
 	},
 	{0},
 };

@@ -29,14 +29,14 @@ const struct param params_fleet_call[] = {
 };
 
 const struct param params_fleet_token[] = {
-	{"name", PARAM_STRING, .help = "the site's name", .required = true, .level = FEATURE_FLEET},
+	{"name", PARAM_STRING, .help = "the site's name", .required = true},
 	{"address", PARAM_STRING, .help = "HOST:PORT,... at which the site reaches the hub; by default its nodes"},
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds"},
 	{0},
 };
 
 const struct param params_token_seed[] = {
-	{"id", PARAM_STRING, .help = "the token's ID, beginning with seed-", .required = true, .level = FEATURE_FLEET},
+	{"id", PARAM_STRING, .help = "the token's ID, beginning with seed-", .required = true},
 	{"secret", PARAM_STRING, .help = "64 hexadecimal digits", .required = true},
 	{0},
 };
@@ -101,8 +101,6 @@ void fleet_answer(struct fleet *f, struct fleet_reply *reply)
 	if (reply->error && proto_error_exit(code) <= 1)
 		code = PROTO_E_INTERNAL;
 	mask_text(reply->text, "");
-	if (!reply->has_keys)
-		reply->keys = proto_error_guess(code, reply->text);
 	mask_text(reply->keys.detail, "");
 	mask_text(reply->keys.field, "");
 	if (code < 0)
@@ -116,8 +114,9 @@ void fleet_expire(struct fleet *f, usec_t now)
 	for (struct fleet_waiter *w = f->waiters; w < f->waiters + FLEET_CALLS_MAX; w++)
 		if (w->request && (w->deadline < now || !w->side->process.is_running)) {
 			ctl_answer(w->request, PROTO_E_TIMED_OUT,
-				   w->side->is_hub ? "the site did not respond; a change may have been applied"
-						   : "the hub did not respond: check its link, and upgrade it",
+				   w->side->is_hub
+					   ? "the site did not respond; a change may have been applied"
+					   : "the hub did not respond: check its link (kedge fleet-link show hub)",
 				   NULL);
 			w->request = NULL;
 		}

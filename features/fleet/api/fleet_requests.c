@@ -173,7 +173,6 @@ void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *na
 	put.spec = fleet_view(&spec);
 	put.secret = fleet_view(&secret);
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, FEATURE_FLEET);
 	buf_free(&spec);
 	buf_free(&secret);
 }
@@ -211,8 +210,7 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 	const struct kind_ops *ops = !side->is_hub      ? &fleet_link_ops
 				     : save->is_rollout ? &fleet_rollout_ops
 							: &fleet_site_ops;
-	const struct command_head head = {
-		.level = FEATURE_FLEET, .wall = clock_cluster(), .actor = FLEET_PROGRAM, .bodies = 2};
+	const struct command_head head = {.wall = clock_cluster(), .actor = FLEET_PROGRAM, .bodies = 2};
 	struct resource_key key = resource_key(ops->kind->name, save->name);
 	struct ticket *t = ticket_new(side, save->id);
 	struct store_resource row;
@@ -240,8 +238,7 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 
 void fleet_serve_revocation(struct fleet_side *side, const struct fleet_save *save)
 {
-	const struct command_head head = {
-		.level = FEATURE_HUB_IDENTITY, .wall = clock_cluster(), .actor = FLEET_PROGRAM, .bodies = 2};
+	const struct command_head head = {.wall = clock_cluster(), .actor = FLEET_PROGRAM, .bodies = 2};
 	struct resource_key key = resource_key(fleet_revocation_kind, save->name);
 	struct ticket *t = ticket_new(side, save->id);
 	struct store_resource row;
@@ -262,7 +259,7 @@ void fleet_serve_revocation(struct fleet_side *side, const struct fleet_save *sa
 
 void fleet_serve_keep(struct fleet_side *side, const struct fleet_keep *keep)
 {
-	struct command_head head = {.level = FEATURE_FLEET, .wall = clock_cluster(), .actor = FLEET_PROGRAM};
+	struct command_head head = {.wall = clock_cluster(), .actor = FLEET_PROGRAM};
 	struct ticket *t = ticket_new(side, 0);
 	struct buf entry = {0};
 	struct store_resource row;

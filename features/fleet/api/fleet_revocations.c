@@ -16,8 +16,7 @@
 #define FINISHED_MAX 100 /* that are kept */
 
 const struct param params_fleet_revoke[] = {
-	{"user", PARAM_STRING, .help = "PROVIDER/NAME, PROVIDER/ID, or a local user", .required = true,
-	 .level = FEATURE_HUB_IDENTITY},
+	{"user", PARAM_STRING, .help = "PROVIDER/NAME, PROVIDER/ID, or a local user", .required = true},
 	{0},
 };
 
@@ -65,7 +64,6 @@ void fleet_put_revocation(const char *name, struct message_bin state, struct cha
 	pack_end(&p);
 	put.secret = fleet_view(&secret);
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, FEATURE_HUB_IDENTITY);
 	buf_free(&secret);
 }
 
@@ -73,7 +71,6 @@ static void add_deletion(const char *name, struct change *c)
 {
 	change_add(c, &command_resource_delete_type,
 		   &(struct command_resource_delete){resource_key(fleet_revocation_kind, name)});
-	change_require_level(c, FEATURE_HUB_IDENTITY);
 }
 
 static struct tally tally_of(const struct fleet_revocation *r)

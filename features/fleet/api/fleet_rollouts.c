@@ -10,12 +10,12 @@
 #include <string.h>
 
 const struct param params_fleet_approve[] = {
-	{"name", PARAM_STRING, .help = "the rollout's name", .required = true, .level = FEATURE_CONVERGENCE},
+	{"name", PARAM_STRING, .help = "the rollout's name", .required = true},
 	{0},
 };
 
 const struct param params_fleet_retry[] = {
-	{"name", PARAM_STRING, .help = "the rollout's name", .required = true, .level = FEATURE_CONVERGENCE},
+	{"name", PARAM_STRING, .help = "the rollout's name", .required = true},
 	{"site", PARAM_STRING, .help = "the site that applies it again", .required = true},
 	{0},
 };
@@ -89,7 +89,6 @@ static void end_put(const struct stored_rollout *r, struct pack *p, struct chang
 	put.secret = fleet_view(p->out);
 	change_add(c, &command_resource_expect_type, &(struct command_resource_expect){put.key, r->row.revision});
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, FEATURE_CONVERGENCE);
 	buf_free(p->out);
 }
 

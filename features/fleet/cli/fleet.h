@@ -15,9 +15,6 @@ int fleet_parse_proxy(const char *proxy, struct fleet_link_spec *ret, struct err
 /* PROTO_E_EXISTS: the cluster has a link. */
 int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e);
 
-/* Until it is complete, is paused or awaits approval. Fails if it stops. */
-int wait_for_rollout(const struct args *args, const char *name, struct err *e);
-
 /* fleet_status.c: read the sites that @args selects, and print them as JSON or with @print. */
 typedef void fleet_printer(const struct args *args, const struct msgpack_object *status);
 int fleet_show(const struct args *args, fleet_printer *print, struct err *e);

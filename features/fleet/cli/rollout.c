@@ -85,7 +85,7 @@ static void pack_values(const struct fleet_rollout_spec *r, const struct fleet_s
 }
 
 static int try_at_site(const struct args *args, const struct fleet_rollout_spec *r, const struct fleet_site_spec *site,
-		       uint64_t level, struct rpc_answer *ret, struct err *e)
+		       struct rpc_answer *ret, struct err *e)
 {
 	struct buf values = {0}, params = {0};
 	struct unpack u = {0};
@@ -99,8 +99,7 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 	pack_kv_str(&p, "method", "resource.apply");
 	pack_key(&p, "params");
 	pack_map(&p);
-	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_BOOL("dry_run", true),
-			   ARG_IF(level >= FEATURE_IMAGE_SOURCES, ARG_STR("system_disks", "replace"))));
+	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_BOOL("dry_run", true), ARG_STR("system_disks", "replace")));
 	rc = fleet_render((struct message_bin){(const uint8_t *)r->documents, strlen(r->documents)}, u.root, &p, e);
 	unpack_free(&u);
 	buf_free(&values);
@@ -113,7 +112,7 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 }
 
 /* A call to an offline site would be retried until the timeout. */
-static int check_online(const struct args *args, const char *site, uint64_t *ret_level, struct err *e)
+static int check_online(const struct args *args, const char *site, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	char health[NAME_BYTES_MAX];
@@ -122,7 +121,6 @@ static int check_online(const struct args *args, const char *site, uint64_t *ret
 	if (strcmp(text_of(unpack_at(unpack_key(answer.result, "sites"), 0), "health", health, sizeof health),
 		   "offline") == 0)
 		rc = err_set(e, PROTO_E_UNREACHABLE, "the site is offline");
-	*ret_level = number_of(unpack_key(unpack_at(unpack_key(answer.result, "sites"), 0), "report"), "level");
 	rpc_free(&answer);
 	return rc;
 }
@@ -132,9 +130,8 @@ static void plan_one(struct planning *all, const struct fleet_rollout_spec *r, c
 	struct rpc_answer answer = {0};
 	struct pack *p = &all->results;
 	struct err e = {0};
-	uint64_t level;
-	bool is_refused = check_online(all->args, site->name, &level, &e) < 0 ||
-			  try_at_site(all->args, r, site, level, &answer, &e) < 0;
+	bool is_refused =
+		check_online(all->args, site->name, &e) < 0 || try_at_site(all->args, r, site, &answer, &e) < 0;
 
 	all->n_planned++;
 	all->n_refused += is_refused;

@@ -2,6 +2,7 @@
  * kedge seed: init or join without a person. Every machine derives the same single-use join tokens from the file, and
  * the first node registers them. Each step can be repeated after a crash. */
 #include "features/fleet/cli/fleet.h"
+#include "base/version.h"
 #include "cli/client/follow.h"
 #include "features/fleet/files/seed.h"
 
@@ -111,8 +112,9 @@ static int complete(const struct args *args, const struct seed_file *s, const st
 	char cluster[NAME_BYTES_MAX];
 	int rc = ask_local_status(args, &status, e);
 
-	if (rc == 0 && number_of(status.result, "level") < FEATURE_FLEET)
-		rc = err_set(e, PROTO_E_NOT_YET, "the node has not reached cluster feature level %d", FEATURE_FLEET);
+	if (rc == 0 && number_of(status.result, "level") < CLUSTER_LEVEL_LOWEST)
+		rc = err_set(e, PROTO_E_NOT_YET, "the node has not reached cluster feature level %d",
+			     CLUSTER_LEVEL_LOWEST);
 	if (rc == 0 && strcmp(text_of(status.result, "cluster", cluster, sizeof cluster), s->cluster) != 0)
 		rc = err_set(e, PROTO_E_EXISTS, "this machine belongs to cluster '%s': remove the seed file", cluster);
 	for (size_t i = 1; rc == 0 && is_first && i < s->n_nodes; i++)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the documents of a rollout need of a site, and the mistakes that no site would accept. */
 #include "proto/resource/resource.h"
-#include "base/features.h"
 #include "features/fleet/files/rollout.h"
 #include "proto/resource/inline_text.h"
 
@@ -12,7 +11,7 @@
 static const struct msgpack_object *open_parsed(struct unpack *u, const struct buf *parsed)
 {
 	*u = (struct unpack){0};
-	return parsed && parsed->len > 0 && unpack_open(u, parsed->data, parsed->len) == 0 ? u->root : NULL;
+	return parsed->len > 0 && unpack_open(u, parsed->data, parsed->len) == 0 ? u->root : NULL;
 }
 
 static const struct kind *kind_of(const struct msgpack_object *doc)
@@ -48,52 +47,16 @@ static uint32_t level_of_fields(const struct kind *k, const struct msgpack_objec
 	return level;
 }
 
-static bool differ(const struct msgpack_object *a, const struct msgpack_object *b, const char *key)
+uint32_t fleet_level_needed(const struct buf *parsed)
 {
-	char left[PATH_BYTES_MAX] = "", right[PATH_BYTES_MAX] = "";
+	struct unpack u;
+	const struct msgpack_object *root = open_parsed(&u, parsed), *doc;
+	uint32_t level = 0;
 
-	(void)unpack_str(unpack_key(a, key), left, sizeof left);
-	(void)unpack_str(unpack_key(b, key), right, sizeof right);
-	return strcmp(left, right) != 0;
-}
-
-static bool replaces_disk(const struct msgpack_object *doc, const struct msgpack_object *earlier)
-{
-	const struct msgpack_object *disk = unpack_at(unpack_key(doc, "disks"), 0), *old;
-
-	for (size_t i = 0; unpack_key(disk, "image") && (old = unpack_at(earlier, i)); i++)
-		if (!differ(doc, old, "kind") && !differ(doc, old, "name")) {
-			old = unpack_at(unpack_key(old, "disks"), 0);
-			return unpack_key(old, "image") && !differ(disk, old, "name") && differ(disk, old, "image");
-		}
-	return false;
-}
-
-/* An older site would take the text for a path, and quote it in an error that viewers can read. */
-static uint32_t level_of_inline_texts(const struct msgpack_object *doc)
-{
-	struct buf text = {0};
-	bool found = inline_text_read(doc, "user-data", &text) || inline_text_read(doc, "meta-data", &text);
-
-	buf_free(&text);
-	return found ? FEATURE_INLINE_TEXT : 0;
-}
-
-uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier)
-{
-	struct unpack now, before;
-	const struct msgpack_object *root = open_parsed(&now, parsed), *old = open_parsed(&before, earlier), *doc;
-	uint32_t level = unpack_key(root, "level") ? FEATURE_CONVERGENCE : 0;
-
-	for (size_t i = 0; (doc = unpack_at(unpack_key(root, "documents"), i)); i++) {
-		level = higher(level, higher(level_of_fields(kind_of(doc), doc), level_of_inline_texts(doc)));
-		if (unpack_key(unpack_at(mounted_files(doc), 0), "source") ||
-		    replaces_disk(doc, unpack_key(old, "documents")))
-			level = higher(level, FEATURE_CONVERGENCE);
-	}
-	unpack_free(&now);
-	unpack_free(&before);
-	return level >= FEATURE_CONVERGENCE ? level : 0;
+	for (size_t i = 0; (doc = unpack_at(unpack_key(root, "documents"), i)); i++)
+		level = higher(level, level_of_fields(kind_of(doc), doc));
+	unpack_free(&u);
+	return level;
 }
 
 /* ---- mistakes ---- */

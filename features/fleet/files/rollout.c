@@ -2,7 +2,6 @@
  * Fills the documents of a rollout with the values of one site. */
 #include "proto/resource/resource.h"
 #include "base/codec.h"
-#include "base/features.h"
 #include "features/fleet/files/rollout.h"
 #include "features/fleet/kinds/fleet.h"
 
@@ -21,8 +20,7 @@ struct renderer {
 	struct pack *documents, files;
 	unsigned n_documents;
 	struct mistake mistake;
-	bool has_new_files; /* which need FEATURE_CONVERGENCE */
-	bool escapes;       /* values stand between double quotes */
+	bool escapes; /* values stand between double quotes */
 	char text[FLEET_DOCUMENTS_BYTES_MAX], value[FIELD_LINES_BYTES_MAX + 1];
 };
 
@@ -210,7 +208,6 @@ static int fill_text(struct renderer *r, const struct msgpack_object *root, stru
 		buf_append(out, r->text, strlen(r->text) + 1);
 		return 0;
 	}
-	r->has_new_files = true;
 	if (starts_with(r->text, CLOUD_CONFIG))
 		return fill_cloud_config(r, text, out);
 	if (strcmp(word, "true") == 0)
@@ -239,7 +236,6 @@ static int pack_entry(struct renderer *r, const struct msgpack_object *root, con
 {
 	int rc;
 
-	r->has_new_files = true;
 	pack_map(&r->files);
 	pack_key(&r->files, "content");
 	pack_bin(&r->files, content->data, content->len);
@@ -356,8 +352,6 @@ int fleet_render(struct message_bin yaml, const struct msgpack_object *values, s
 		pack_end(&r->files);
 		pack_key(p, "files");
 		pack_raw(p, files.data, files.len);
-		if (!values && r->has_new_files)
-			pack_kv_u64(p, "level", FEATURE_CONVERGENCE);
 	}
 	buf_free(&files);
 	free(r);

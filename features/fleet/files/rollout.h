@@ -6,7 +6,7 @@
 #include "proto/proto.h"
 
 #define FLEET_DETAIL_VALUE "missing-value"
-/* Part of that error's text, by which hubs and sites of earlier releases recognize it. */
+/* Part of that error's text, by which a hub recognizes it in an old record of a site. */
 #define FLEET_VALUE_MISSING "} is not set for this site"
 
 /* Pack `documents` and `files` for resource.apply into an open map. Placeholders are replaced in the parsed strings,
@@ -17,9 +17,8 @@ int fleet_render(struct message_bin yaml, const struct msgpack_object *values, s
  * the same map with the placeholders. */
 int fleet_check_documents(const char *yaml, struct buf *ret, struct err *e);
 
-/* The cluster feature level that a site needs for @parsed, if that is FEATURE_CONVERGENCE or higher; otherwise 0.
- * @earlier, which may be NULL, is what the site has now. */
-uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier);
+/* The cluster feature level that a site needs for @parsed. */
+uint32_t fleet_level_needed(const struct buf *parsed);
 
 /* Refuse what every site would: invalid values, and files that the rollout does not contain. */
 int fleet_check_values(const struct buf *parsed, struct err *e);

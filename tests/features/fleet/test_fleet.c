@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Seeded properties of rings and templates. */
+ * Seeded properties of rings and templates, and the treatment of releases that are too old. */
 #include "features/fleet/rules.h"
 #include "features/fleet/files/rollout.h"
 
@@ -93,11 +93,82 @@ static void a_rise_alone_is_not_news(void **state)
 		assert_true(fleet_month_is_news(&reported, &news[i]));
 }
 
+static void an_old_site_is_told_its_release(void **)
+{
+	const struct fleet_report current[] = {{.level = CLUSTER_LEVEL_LOWEST, .cluster_level = CLUSTER_LEVEL_LOWEST},
+					       {.level = CLUSTER_LEVEL + 1, .cluster_level = CLUSTER_LEVEL + 1},
+					       {RELEASE_LOWEST ".0", .is_witness_host = true},
+					       {"10.0.0", .is_witness_host = true}};
+	const struct fleet_report old[] = {
+		{.versions = "0.5.0"},
+		{.level = CLUSTER_LEVEL_LOWEST - 1, .cluster_level = CLUSTER_LEVEL_LOWEST - 1},
+		{"0.11.0", .is_witness_host = true},
+		{"0.9.0", .is_witness_host = true}};
+	const struct fleet_report unfinished = {.level = CLUSTER_LEVEL_LOWEST,
+						.cluster_level = CLUSTER_LEVEL_LOWEST - 1};
+
+	for (size_t i = 0; i < ARRAY_LEN(current); i++)
+		assert_null(fleet_site_outdated(&current[i]));
+	for (size_t i = 0; i < ARRAY_LEN(old); i++) {
+		assert_non_null(fleet_site_outdated(&old[i]));
+		assert_non_null(strstr(fleet_site_outdated(&old[i]), "upgrade it to Kedge " RELEASE_LOWEST));
+	}
+	assert_non_null(fleet_site_outdated(&unfinished));
+	assert_non_null(strstr(fleet_site_outdated(&unfinished), "finish its upgrade to Kedge " RELEASE_LOWEST));
+}
+
+static void a_hub_that_ignores_probes_is_too_old(void **)
+{
+	struct fleet_hub_release hub = {0};
+
+	for (unsigned pings = 0; pings < 3; pings++) {
+		assert_null(fleet_hub_outdated(&hub));
+		assert_true(fleet_hub_needs_probe(&hub));
+	}
+	assert_non_null(fleet_hub_outdated(&hub));
+	assert_non_null(strstr(fleet_hub_outdated(&hub), "Kedge " RELEASE_LOWEST));
+	assert_true(fleet_hub_needs_probe(&hub));
+	hub.is_supported = true; /* it was only slow */
+	assert_null(fleet_hub_outdated(&hub));
+	assert_false(fleet_hub_needs_probe(&hub));
+}
+
+static bool declines(const char *key, struct fleet_result *ret)
+{
+	struct buf context = {0};
+	struct pack p = {.out = &context};
+	bool is_declined;
+
+	pack_map(&p);
+	pack_kv_u64(&p, key, 7);
+	pack_end(&p);
+	is_declined =
+		fleet_decline_offer(&(struct fleet_offer){.uid = 3, .digest = 5, .context = fleet_view(&context)}, ret);
+	buf_free(&context);
+	return is_declined;
+}
+
+static void an_offer_without_a_revision_stays_pending(void **)
+{
+	struct fleet_result result;
+
+	assert_false(fleet_decline_offer(&(struct fleet_offer){.uid = 3, .digest = 5}, &result)); /* terms */
+	assert_false(declines("revision", &result));
+	assert_true(declines("values", &result));
+	assert_int_equal(result.uid, 3);
+	assert_int_equal(result.digest, 5);
+	assert_int_equal(result.outcome, FLEET_PENDING);
+	assert_non_null(strstr(result.text, "Kedge " RELEASE_LOWEST));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(no_ring_opens_behind_an_unproven_one),
 					   cmocka_unit_test(a_value_stays_one_string),
-					   cmocka_unit_test(a_rise_alone_is_not_news)};
+					   cmocka_unit_test(a_rise_alone_is_not_news),
+					   cmocka_unit_test(an_old_site_is_told_its_release),
+					   cmocka_unit_test(a_hub_that_ignores_probes_is_too_old),
+					   cmocka_unit_test(an_offer_without_a_revision_stays_pending)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -139,10 +139,8 @@ static void keep_previous(struct plan *plan, const struct fleet_rollout_spec *ol
 	pack_map(&p);
 	pack_kv_str(&p, FLEET_PREVIOUS_KEY, old->documents);
 	fleet_copy_except(kind_open(&u, &stored), " " FLEET_PREVIOUS_KEY " " FLEET_PREVIOUS_SECRETS_KEY " ", &p);
-	if (store_level(plan->api->store) >= FEATURE_CONVERGENCE) {
-		pack_key(&p, FLEET_PREVIOUS_SECRETS_KEY);
-		field_pack(kind_field(&fleet_rollout_kind, "secrets"), old, &p);
-	}
+	pack_key(&p, FLEET_PREVIOUS_SECRETS_KEY);
+	field_pack(kind_field(&fleet_rollout_kind, "secrets"), old, &p);
 	pack_end(&p);
 	unpack_free(&u);
 	buf_free(&stored);
@@ -157,23 +155,12 @@ static bool has_previous(const struct plan *plan)
 	return found;
 }
 
-/* A leader of an earlier release could not read it. */
-static bool needs_convergence(const struct fleet_rollout_spec *spec)
-{
-	return strlen(spec->documents) >= FIELD_LINES_BYTES_MAX || spec->n_secrets > FLEET_SECRETS_MAX_20 ||
-	       strstr(spec->documents, "${site.secrets.");
-}
-
 static int validate_rollout(struct plan *plan, struct mistake *m)
 {
 	const struct fleet_rollout_spec *old = plan->old, *spec = plan->spec;
 	bool is_replaced = old && strcmp(old->documents, spec->documents) != 0;
 
-	if (store_level(plan->api->store) < FEATURE_CONVERGENCE && needs_convergence(spec))
-		return mistake_in(m, NULL, "documents",
-				  "this rollout requires cluster feature level %d: upgrade all nodes of the hub",
-				  FEATURE_CONVERGENCE);
-	if (is_replaced && store_level(plan->api->store) >= FEATURE_AUTOMATION && has_completed(plan, old->documents))
+	if (is_replaced && has_completed(plan, old->documents))
 		keep_previous(plan, old);
 	if (spec->revert && !has_previous(plan))
 		return mistake_in(
@@ -227,7 +214,6 @@ void fleet_find_alerts(struct trouble_list *l)
 {
 	char names[FLEET_ROLLOUTS_MAX][NAME_BYTES_MAX];
 	const struct fleet *f = fleet_state(l->api)->fleet;
-	bool names_sites = store_level(l->api->store) >= FEATURE_CONVERGENCE;
 	size_t n;
 
 	if (!f)
@@ -236,15 +222,11 @@ void fleet_find_alerts(struct trouble_list *l)
 	for (size_t i = 0; i < n; i++)
 		find_rollout_alerts(l, names[i]);
 	find_site_alerts(l, &f->hub.troubles);
-	if (f->hub.summary.offline > 0 && !names_sites)
-		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_OFFLINE], "", "sites that are offline: %u",
-				  f->hub.summary.offline);
-	if (f->hub.summary.critical > 0 && !names_sites)
-		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_CRITICAL], "", "sites with a critical alert: %u",
-				  f->hub.summary.critical);
 	if (f->site.is_wanted && clock_boottime() > f->site.connected + UNREACHABLE_AFTER)
 		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_HUB_UNREACHABLE], "", "no connection to the hub: %s",
 				  f->site.summary.problem);
+	else if (f->site.summary.is_connected && f->site.summary.problem[0])
+		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_HUB_UNREACHABLE], "", "%s", f->site.summary.problem);
 }
 
 static void add_site_effects(struct api *api, const char *name, struct buf *effects)
@@ -286,7 +268,6 @@ const struct kind_ops fleet_rollout_ops = {
 	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_ADMIN, .write = NET_ROLE_ADMIN},
 	.limit = FLEET_ROLLOUTS_MAX,
-	.limit_10 = FLEET_ROLLOUTS_MAX_10,
 	.gives_access = true,
 	.is_one_time = true,
 	.validate = validate_rollout,
