@@ -103,7 +103,7 @@ const struct alert_type disks_alerts[] = {
 		 .severity = ALERT_CRITICAL,
 		 .cause = "The node is down, and has the only in-sync replicas of some volumes. The reachable ones "
 			  "are outdated, so their VMs wait for the node or for [your "
-			  "decision](../guides/recovery.md#loss-of-the-last-in-sync-replica).",
+			  "decision](../guides/recovery-last-replica.md).",
 		 .remedy = "bring the node back or import its disk; otherwise see `kedge node abandon NAME --dry-run`",
 		 .resolved = "no longer holds up volumes"},
 	{0},
