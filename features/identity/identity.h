@@ -26,7 +26,7 @@ struct identity {
 	char app_roles[2048];
 	char methods[512]; /* of authentication: the values of the MFA claim */
 	enum identity_groups groups_state;
-	/* Both are empty in what was stored before FEATURE_STABLE_PEOPLE. */
+	/* Both are empty in a login or session that was stored before release 0.12. */
 	char subject[IDENTITY_SUBJECT_BYTES_MAX]; /* the SID or the claim sub, which a rename does not change */
 	char alias[IDENTITY_TEXT_BYTES_MAX];      /* the user principal name or the email address, if there is one */
 };

@@ -17,7 +17,7 @@
 #define SHOWN_MAX 16 /* alerts */
 
 const struct param params_user_unlock[] = {
-	{"name", PARAM_STRING, "the user", .required = true, .level = FEATURE_PASSWORD_RULES},
+	{"name", PARAM_STRING, "the user", .required = true},
 	{0},
 };
 
@@ -98,8 +98,7 @@ void accounts_follow_user(const struct plan *plan, struct change *c)
 	struct api *api = plan->api;
 	struct account a;
 
-	if (store_level(api->store) < FEATURE_PASSWORD_RULES ||
-	    !(has_new_password || (old && old->disabled && !user->disabled)))
+	if (!(has_new_password || (old && old->disabled && !user->disabled)))
 		return;
 	(void)accounts_load(api, key, &a);
 	account_activate(&a, clock_cluster());

@@ -63,7 +63,6 @@ void accounts_store(struct api *api, struct resource_key key, const struct accou
 	account_pack(a, &status);
 	change_add(c, &command_resource_own_type,
 		   &(struct command_resource_own){key, row.owner, {status.data, status.len}});
-	change_require_level(c, FEATURE_PASSWORD_RULES);
 	buf_free(&status);
 }
 
@@ -208,7 +207,7 @@ void accounts_succeed(struct api *api, struct resource_key key, const char *user
 	uint64_t generation;
 	struct view v;
 
-	if (store_level(api->store) < FEATURE_PASSWORD_RULES || !look(api, key, from, &v) || !is_news(&v, user, from))
+	if (!look(api, key, from, &v) || !is_news(&v, user, from))
 		return;
 	generation = v.account.generation;
 	account_succeed(&v.account, &v.policy, from, v.now);

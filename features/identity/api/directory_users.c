@@ -25,8 +25,7 @@
 #define APPLY_PATIENCE (5 * USEC_PER_SEC)
 
 const struct param params_directory_user[] = {
-	{"name", PARAM_STRING, "the SID, or PROVIDER/USER as at the last login", .required = true,
-	 .level = FEATURE_PASSWORD_RULES},
+	{"name", PARAM_STRING, "the SID, or PROVIDER/USER as at the last login", .required = true},
 	{0},
 };
 
@@ -62,7 +61,7 @@ bool directory_users_need_code(struct api *api)
 	struct login_policy_spec policy;
 
 	accounts_policy(api, &policy);
-	return policy.require_totp && !policy.exempt_directories && store_level(api->store) >= FEATURE_PASSWORD_RULES;
+	return policy.require_totp && !policy.exempt_directories;
 }
 
 int directory_users_admit(struct api *api, const struct identity_provider *p, const struct identity *id, struct err *e)
@@ -293,7 +292,6 @@ int method_directory_user_reset(struct api *api, const struct msgpack_object *pa
 	effect_add(c->effects, EFFECT_UNPROTECT, body.key.kind, body.key.name,
 		   "loses two-factor login, and all sessions and logins");
 	change_add(c, &command_resource_delete_type, &body);
-	change_require_level(c, FEATURE_PASSWORD_RULES);
 	return 0;
 }
 

@@ -6,7 +6,7 @@
 #include "features/identity/api/identity.h"
 #include "features/identity/api/second_factor.h"
 
-/* Does the login policy require a code from all of them? Not below FEATURE_PASSWORD_RULES, where they cannot enrol. */
+/* Does the login policy require a code from all of them? */
 bool directory_users_need_code(struct api *api);
 
 /* For every request. PROTO_E_DENIED, with the field totp: @id needs a second factor, and has not shown its present

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Turns an identity into a principal, or into stored bytes. */
+ * Turns an identity into a principal. */
 #include "features/identity/api/identity.h"
 
 #include "features/identity/api/directory_users.h"
@@ -32,13 +32,4 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 		return PROTO_E_DENIED;
 	*ret = who;
 	return 0;
-}
-
-void identity_encode(struct api *api, const struct identity *id, struct buf *ret)
-{
-	struct identity stored = *id;
-
-	if (store_level(api->store) < FEATURE_STABLE_PEOPLE)
-		stored.subject[0] = stored.alias[0] = '\0';
-	message_encode(&identity_type, &stored, ret);
 }

@@ -15,9 +15,6 @@ struct trouble_list;
 [[nodiscard]] int identity_principal(struct api *api, const struct identity *id, const char *source,
 				     struct principal *ret, struct err *e);
 
-/* Append @id as the cluster state may store it. */
-void identity_encode(struct api *api, const struct identity *id, struct buf *ret);
-
 /* ---- identity_providers.c ---- */
 
 /* The provider as applied, even if it is disabled; NULL: there is none. Valid until the next entry is applied. */

@@ -209,7 +209,7 @@ void providers_step(struct api *api)
 	for (struct provider *p = all->first; p && !all->is_saving; p = p->next)
 		if (p->is_dirty)
 			save(p, false);
-	if (now < all->next_look || store_level(api->store) < FEATURE_IDENTITY)
+	if (now < all->next_look)
 		return;
 	all->next_look = now + LOOK_EVERY;
 	drop_removed(api);

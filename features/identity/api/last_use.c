@@ -56,7 +56,7 @@ static void note(struct api *api, const char *kind, struct activity *a, usec_t t
 	usec_t every = timeout > 0 ? timeout / RECORDS : USEC_INFINITY;
 	struct store_resource row;
 
-	if (store_level(api->store) >= FEATURE_STABLE_PEOPLE && every > RECORD_EVERY)
+	if (every > RECORD_EVERY)
 		every = RECORD_EVERY;
 	a->at = clock_cluster();
 	if (a->at < a->recorded_at || a->at - a->recorded_at < every || !node_lease_valid(api->node) ||
@@ -104,7 +104,6 @@ int method_session_touch(struct api *api, const struct msgpack_object *params, s
 	body.uid = row.uid;
 	body.status = (struct message_bin){status.data, status.len};
 	change_add(c, &command_resource_status_type, &body);
-	change_require_level(c, FEATURE_TOTP);
 	buf_free(&status);
 	return 0;
 }

@@ -69,7 +69,7 @@ void listed_sessions_step(struct api *api, struct auth_sessions *all)
 	if (clock_boottime() < identity_state(api)->next_session_comparison)
 		return;
 	identity_state(api)->next_session_comparison = clock_boottime() + COMPARE_EVERY;
-	if (store_level(api->store) < FEATURE_STABLE_PEOPLE || !node_lease_valid(api->node))
+	if (!node_lease_valid(api->node))
 		return;
 	if (all->n > 0)
 		add_missing_rows(api, all);

@@ -232,7 +232,7 @@ void logins_add(struct ctl *ctl, const struct principal *who, const char *id, co
 	struct buf encoded = {0};
 
 	relayed.is_relayed = true;
-	identity_encode(ctl->api, identity, &encoded);
+	message_encode(&identity_type, identity, &encoded);
 	call_change(ctl_caller_as(ctl, &relayed), "login.add",
 		    ARGS(ARG_STR("id", id), ARG_U64("lifetime", lifetime),
 			 ARG_MAP("secret", ARGS(ARG_BIN("identity", encoded.data, encoded.len)))),
@@ -244,7 +244,6 @@ static void add_deletion(const struct row *row, struct change *c)
 {
 	change_add(c, &command_resource_delete_type,
 		   &(struct command_resource_delete){resource_key(LOGIN_KIND, row->id)});
-	change_require_level(c, FEATURE_IDENTITY);
 }
 
 /* Delete what has expired, and the oldest logins that leave no room for one with @bytes in its secret part. */
@@ -290,7 +289,6 @@ int method_login_add(struct api *api, const struct msgpack_object *params, struc
 	body.spec = (struct message_bin){spec.data, spec.len};
 	body.secret = (struct message_bin){secret.data, secret.len};
 	change_add(c, &command_resource_put_type, &body);
-	change_require_level(c, FEATURE_IDENTITY);
 	buf_free(&spec);
 	buf_free(&secret);
 	return 0;

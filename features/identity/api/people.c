@@ -6,8 +6,7 @@
  * name it began. What was stored without a subject goes by its user name.
  *
  * A node without a quorum cannot list its new sessions. A revocation therefore also writes a row of REVOCATION_KIND for
- * the person, whose revision ends the sessions that began earlier. Before FEATURE_STABLE_PEOPLE, only shared sessions
- * are listed, so a name that matches nothing still gets such a row. */
+ * the person, whose revision ends the sessions that began earlier. */
 #include "features/identity/api/people.h"
 
 #include "agent/api/kinds.h"
@@ -18,20 +17,17 @@
 #include "features/identity/api/session_rows.h"
 #include "features/identity/kinds/user.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #define REVOCATION_KIND "login-revocation"
 #define REVOCATION_TIME (USEC_PER_SEC * 25 * 3600) /* longer than any session */
 #define REVOCATIONS_MAX 512
 
 const struct param params_login_revoke[] = {
-	{"id", PARAM_STRING, "the ID of one login or web session", .level = FEATURE_IDENTITY},
-	{"user", PARAM_STRING, "a local user, or PROVIDER/NAME with any name or the stable ID of a person",
-	 .level = FEATURE_IDENTITY},
+	{"id", PARAM_STRING, .help = "the ID of one login or web session"},
+	{"user", PARAM_STRING, .help = "a local user, or PROVIDER/NAME with any name or the stable ID of a person"},
 	{0},
 };
 
@@ -103,7 +99,6 @@ bool people_session_has_ended(struct api *api, const struct auth_session *s)
 static void delete_row(struct change *c, const char *kind, const char *name)
 {
 	change_add(c, &command_resource_delete_type, &(struct command_resource_delete){resource_key(kind, name)});
-	change_require_level(c, FEATURE_IDENTITY);
 }
 
 static void delete_old_revocations(struct api *api, struct change *c)
@@ -140,16 +135,10 @@ static void end_unlisted_sessions(const struct revocation *r)
 	body.key = revocation_key(person[0] ? person : r->user);
 	body.spec = (struct message_bin){spec.data, spec.len};
 	change_add(r->change, &command_resource_put_type, &body);
-	change_require_level(r->change, FEATURE_IDENTITY);
 	buf_free(&spec);
 }
 
 /* ---- selection ---- */
-
-static bool lists_all_sessions(struct api *api)
-{
-	return store_level(api->store) >= FEATURE_STABLE_PEOPLE;
-}
 
 static void end(struct revocation *r, const struct presence *p)
 {
@@ -201,7 +190,6 @@ static int revoke_local_user(struct revocation *r, struct err *e)
 			       "PROVIDER/NAME (kedge access ls)",
 			       r->user);
 	end_tokens(r);
-	change_require_level(r->change, FEATURE_STABLE_PEOPLE);
 	return 0;
 }
 
@@ -256,23 +244,9 @@ static int find_person(struct revocation *r, const char *provider, const char *n
 	return 0;
 }
 
-/* A directory's users are named by their sAMAccountName, with ASCII letters in lower case. */
-static void guess_user(const struct identity_provider *provider, char *user)
-{
-	char *at = strrchr(user, '@');
-
-	if (identity_provider_is_oidc(provider))
-		return;
-	if (at && strcasecmp(at + 1, provider->spec.ldap.domain) == 0)
-		*at = '\0';
-	for (char *c = strchr(user, IDENTITY_SEPARATOR); *c; c++)
-		*c = (char)tolower((unsigned char)*c);
-}
-
 static int revoke_person(struct revocation *r, const char *typed, struct err *e)
 {
 	const char *name = strchr(typed, IDENTITY_SEPARATOR) + 1;
-	const struct identity_provider *provider;
 	char provider_name[PRINCIPAL_BYTES_MAX];
 
 	(void)snprintf(provider_name, sizeof provider_name, "%.*s", (int)(name - 1 - typed), typed);
@@ -283,17 +257,13 @@ static int revoke_person(struct revocation *r, const char *typed, struct err *e)
 			end(r, p);
 	if (r->person)
 		return 0;
-	provider = providers_find(r->api, provider_name);
-	if (!provider)
+	if (!providers_find(r->api, provider_name))
 		return err_set(e, PROTO_E_NOT_FOUND, "identity provider '%s' not found (kedge identity-provider ls)",
 			       provider_name);
-	if (lists_all_sessions(r->api))
-		return err_set(e, PROTO_E_NOT_FOUND,
-			       "no login or web session matches '%s', so nothing was revoked: look for the person "
-			       "under another name (kedge access ls)",
-			       typed);
-	guess_user(provider, r->user);
-	return 0;
+	return err_set(e, PROTO_E_NOT_FOUND,
+		       "no login or web session matches '%s', so nothing was revoked: look for the person "
+		       "under another name (kedge access ls)",
+		       typed);
 }
 
 static int revoke_user(struct revocation *r, const char *typed, struct err *e)
@@ -305,8 +275,6 @@ static int revoke_user(struct revocation *r, const char *typed, struct err *e)
 	if (rc < 0)
 		return rc;
 	end_unlisted_sessions(r);
-	if (!lists_all_sessions(r->api))
-		effect_add(r->change->effects, EFFECT_REMOVE, "user", r->user, "loses any web sessions");
 	return 0;
 }
 
@@ -329,8 +297,7 @@ static void pack_result(const struct revocation *r, const char *namesake, struct
 {
 	pack_map(out);
 	pack_kv_u64(out, "revoked", r->n_logins);
-	if (lists_all_sessions(r->api))
-		pack_kv_u64(out, "sessions", r->n_sessions);
+	pack_kv_u64(out, "sessions", r->n_sessions);
 	pack_kv_u64(out, "tokens", r->n_tokens);
 	if (namesake)
 		pack_kv_str(out, "namesake", namesake);

@@ -222,8 +222,7 @@ static void deleted_cb(void *ctx, int status, const struct store_result *result)
 /* The condition protects a new grant that a pending entry gives the same name. */
 static void propose_deletion(struct role_grants *all, const struct grant *g)
 {
-	const struct command_head head = {
-		.level = FEATURE_RESOURCES, .wall = clock_cluster(), .actor = ACTOR, .bodies = 2};
+	const struct command_head head = {.wall = clock_cluster(), .actor = ACTOR, .bodies = 2};
 	const struct resource_key key = resource_key(role_grant_kind.name, g->spec.name);
 	struct store_resource row;
 	struct buf entry = {0};

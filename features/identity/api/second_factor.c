@@ -148,7 +148,6 @@ int method_user_spend_totp(struct api *api, const struct msgpack_object *params,
 	body.uid = row.uid;
 	body.status = (struct message_bin){status.data, status.len};
 	change_add(c, &command_resource_status_type, &body);
-	change_require_level(c, FEATURE_TOTP);
 	buf_free(&status);
 	return 0;
 }

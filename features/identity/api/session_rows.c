@@ -48,15 +48,13 @@ void session_row_submit(struct api *api, const char *id, const struct auth_sessi
 	struct auth_session stored = *s;
 
 	stored.expires = clock_cluster() + lifetime;
-	if (store_level(api->store) < FEATURE_STABLE_PEOPLE)
-		stored.source[0] = '\0';
 	message_encode(&session_type, &stored, &encoded);
 	pack_map(&p);
 	pack_key(&p, session_type.name);
 	pack_bin(&p, encoded.data, encoded.len);
 	if (s->identity) {
 		encoded.len = 0;
-		identity_encode(api, s->identity, &encoded);
+		message_encode(&identity_type, s->identity, &encoded);
 		pack_key(&p, identity_type.name);
 		pack_bin(&p, encoded.data, encoded.len);
 	}
@@ -137,7 +135,6 @@ int method_session_add(struct api *api, const struct msgpack_object *params, str
 	make_room(api, session.user, secret.len, c);
 	put.secret = (struct message_bin){secret.data, secret.len};
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, session.node ? FEATURE_STABLE_PEOPLE : FEATURE_MANAGEMENT);
 	buf_free(&secret);
 	return 0;
 }
@@ -151,6 +148,5 @@ int method_session_delete(struct api *api, const struct msgpack_object *params, 
 	for (size_t i = 0; unpack_str(unpack_at(ids, i), body.key.name, sizeof body.key.name); i++)
 		if (store_resource(api->store, SESSION_KIND, body.key.name, &row))
 			change_add(c, &command_resource_delete_type, &body);
-	change_require_level(c, FEATURE_MANAGEMENT);
 	return 0;
 }

@@ -62,7 +62,7 @@ void shared_sessions_add(struct api *api, struct auth_session s, usec_t lifetime
 	bool is_shared = identity_state(api)->shares_sessions;
 	struct session_change *c;
 
-	if ((!is_shared && store_level(api->store) < FEATURE_STABLE_PEOPLE) || !node_lease_valid(api->node)) {
+	if (!node_lease_valid(api->node)) {
 		done(ctx, NULL);
 		return;
 	}

@@ -60,14 +60,11 @@ static usec_t notice_of(const struct user_token_spec *token)
 	return lifetime < SHORT_LIFETIME ? 0 : lifetime / 4 < NOTICE ? lifetime / 4 : NOTICE;
 }
 
-static bool is_worth_recording(struct api *api, const struct user_token_spec *token, const struct token_times *t,
-			       usec_t now)
+static bool is_worth_recording(const struct user_token_spec *token, const struct token_times *t, usec_t now)
 {
 	if (now >= t->expiry)
 		return notice_of(token) && now >= t->refused + DAY;
-	if (store_level(api->store) >= FEATURE_STABLE_PEOPLE && now >= t->used + HOUR)
-		return true;
-	return token->renew && (now >= t->used + DAY || now >= t->used + token->renew / RENEWALS_MIN);
+	return now >= t->used + HOUR || (token->renew && now >= t->used + token->renew / RENEWALS_MIN);
 }
 
 static void recorded_cb(void *api, const struct reply *)
@@ -80,8 +77,7 @@ bool token_expiry_admits(struct api *api, const struct user_token_spec *token)
 	struct token_times t = times_of(api, token);
 	usec_t now = clock_cluster();
 
-	if (is_worth_recording(api, token, &t, now) && identity_state(api)->n_token_reports < REPORTS_MAX &&
-	    store_level(api->store) >= FEATURE_TOKEN_USE) {
+	if (is_worth_recording(token, &t, now) && identity_state(api)->n_token_reports < REPORTS_MAX) {
 		identity_state(api)->n_token_reports++;
 		call_change(api_caller(api), "user.token_seen", ARGS(ARG_STR("name", token->name)), recorded_cb, api);
 	}
@@ -103,14 +99,13 @@ int method_user_token_seen(struct api *api, const struct msgpack_object *params,
 	    !kind_load(api, &user_token_ops, body.key.name, &token))
 		return err_set(e, PROTO_E_NOT_FOUND, "token '%s' not found", body.key.name);
 	t = times_of(api, &token);
-	if (!is_worth_recording(api, &token, &t, now))
+	if (!is_worth_recording(&token, &t, now))
 		return 0;
 	*(now < t.expiry ? &t.used : &t.refused) = now;
 	call_params(ARGS(ARG_U64("used", t.used), ARG_U64("refused", t.refused)), &status);
 	body.uid = row.uid;
 	body.status = (struct message_bin){status.data, status.len};
 	change_add(c, &command_resource_status_type, &body);
-	change_require_level(c, FEATURE_TOKEN_USE);
 	buf_free(&status);
 	return 0;
 }

@@ -14,8 +14,7 @@
 #define QR_WIDTH_MAX 177 /* modules, in version 40 */
 
 const struct param params_user_new_totp[] = {
-	{"user", PARAM_STRING, .help = "the name that the authenticator shows; by default the caller's",
-	 .level = FEATURE_TOTP},
+	{"user", PARAM_STRING, .help = "the name that the authenticator shows; by default the caller's"},
 	{0},
 };
 

@@ -49,7 +49,6 @@ static bool loses_role(const struct user_spec *old, const struct user_spec *user
 static void add_revocation(const struct command_cert_record *certificate, struct change *c)
 {
 	change_add(c, &command_cert_revoke_type, &(struct command_cert_revoke){*certificate});
-	change_require_level(c, FEATURE_PKI);
 }
 
 static void add_effect(const struct store_certificate *row, struct buf *effects)

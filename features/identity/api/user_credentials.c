@@ -230,8 +230,7 @@ static void pack_token(const struct credential_update *u, struct pack *p)
 	pack_kv_str(p, "expires", u->expires);
 	if (u->renew[0])
 		pack_kv_str(p, "renew", u->renew);
-	if (store_level(u->api->store) >= FEATURE_TOKEN_USE)
-		pack_kv_str(p, "issued", now);
+	pack_kv_str(p, "issued", now);
 	pack_kv_str(p, "sha256", digest);
 	pack_end(p);
 }

@@ -4,14 +4,14 @@
 
 #include "features/identity/api/second_factor.h"
 
-#define NAME "name", PARAM_STRING, "the user, who is created if necessary", .required = true, .level = FEATURE_RESOURCES
+#define NAME "name", PARAM_STRING, "the user, who is created if necessary", .required = true
 
 const struct param params_user_token[] = {
 	{NAME},
 	{"role", PARAM_STRING, .help = "viewer, auditor, operator or admin; by default the user's role, or viewer"},
 	{"project", PARAM_STRING, .help = "limit the token to this project; a new user gets a role only there"},
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds; by default 90 days"},
-	{"renew", PARAM_BOOLEAN, "count the lifetime from the last use", .level = FEATURE_TOKEN_USE},
+	{"renew", PARAM_BOOLEAN, .help = "count the lifetime from the last use"},
 	{0},
 };
 
@@ -25,8 +25,8 @@ const struct param params_user_password[] = {
 
 #define CURRENT "current", PARAM_STRING, "the caller's current password", .required = true
 #define CODE    SECOND_FACTOR_PARAM, PARAM_STRING, .help = "the authenticator's current code"
-#define SECRET  "secret", PARAM_STRING, "from user.new_totp", .required = true, .level = FEATURE_TOTP
-#define USER    "name", PARAM_STRING, "the user", .required = true, .level = FEATURE_TOTP
+#define SECRET  "secret", PARAM_STRING, "from user.new_totp", .required = true
+#define USER    "name", PARAM_STRING, "the user", .required = true
 
 const struct param params_user_change_password[] = {
 	{CURRENT},

@@ -154,7 +154,7 @@ int login_with_browser(const struct login_server *s, json_t *request, json_t **r
 	CHECK(json_object_set_new(request, "redirect_uri", json_string(uri)) == 0);
 	rc = login_server_call(s, request, &flow, e);
 	if (rc == 0 && strncmp(login_text(flow, "url"), "https://", strlen("https://")) != 0)
-		rc = err_set(e, PROTO_E_INVALID, "the node does not support --browser: upgrade it");
+		rc = err_set(e, PROTO_E_INVALID, "the login page of the identity provider is not an https:// URL");
 	if (rc == 0) {
 		(void)json_object_set(request, "ticket", json_object_get(flow, "ticket"));
 		(void)json_object_set_new(request, "state", parameter(login_text(flow, "url"), "state"));

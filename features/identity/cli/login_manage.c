@@ -163,18 +163,14 @@ int command_login_ls(const struct args *args, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
-/* A cluster that does not list all web sessions reports no number for them. */
-static void print_revoked(const struct args *args, const struct msgpack_object *result)
+static void print_revoked(const struct msgpack_object *result)
 {
 	const struct msgpack_object *person = unpack_at(unpack_key(result, "people"), 0);
-	bool counts_sessions = unpack_key(result, "sessions") != NULL;
 	char user[PRINCIPAL_BYTES_MAX];
 
-	(void)printf("CLI logins revoked: %llu%s\n", (unsigned long long)number_of(result, "revoked"),
-		     args->user && !counts_sessions ? "; any web sessions with this name have ended" : "");
-	if (counts_sessions)
-		(void)printf("Web sessions ended: %llu\n", (unsigned long long)number_of(result, "sessions"));
-	if (!counts_sessions || !person)
+	(void)printf("CLI logins revoked: %llu\n", (unsigned long long)number_of(result, "revoked"));
+	(void)printf("Web sessions ended: %llu\n", (unsigned long long)number_of(result, "sessions"));
+	if (!person)
 		return;
 	if (strchr(text_of(person, "user", user, sizeof user), '/'))
 		(void)printf("%s can log in again, unless the account is disabled at the provider.\n", user);
@@ -197,12 +193,7 @@ int command_login_rm(const struct args *args, struct err *e)
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		print_revoked(args, answer.result);
-	if (rc == 0 && args->user && number_of(answer.result, "revoked") == 0 && !unpack_key(answer.result, "sessions"))
-		print_warning(
-			"no CLI login matches '%s', and web sessions are not listed until the cluster's upgrade is "
-			"complete: check the name (kedge audit ls --action login)",
-			args->user);
+		print_revoked(answer.result);
 	if (rc == 0 && text_of(answer.result, "namesake", namesake, sizeof namesake)[0])
 		print_warning(
 			"%s may still be logged in: if that is the same person, repeat the command with that name",

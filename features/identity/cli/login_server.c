@@ -136,8 +136,6 @@ static int take_error(const json_t *error, struct err *e)
 {
 	json_int_t code = json_integer_value(json_object_get(error, "code"));
 
-	if (code == PROTO_E_NOT_FOUND && strstr(login_text(error, "text"), "no such path"))
-		return err_set(e, PROTO_E_UNKNOWN_METHOD, "this node does not support kedge login: upgrade it");
 	if (code > PROTO_E_INVALID || code < PROTO_E_NOT_YET)
 		code = PROTO_E_INTERNAL;
 	(void)err_set(e, (int)code, "%s", login_text(error, "text"));

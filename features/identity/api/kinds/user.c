@@ -8,16 +8,6 @@
 
 #include <string.h>
 
-/* An earlier release would read the role none as its default, viewer. */
-static int validate(struct plan *plan, struct mistake *)
-{
-	if (strcmp(((const struct user_spec *)plan->spec)->role, USER_ROLE_NONE) == 0) {
-		plan->level = FEATURE_PROJECTS;
-		plan->feature = "the role none";
-	}
-	return 0;
-}
-
 /* With projects, the role is required even if it is the default. */
 static void amend_yaml(struct api *, const void *spec, struct buf *text)
 {
@@ -53,7 +43,6 @@ const struct kind_ops user_ops = {.kind = &user_kind,
 				  .outlasts_grant = true,
 				  .gives_access = true,
 				  .keeps_status = true,
-				  .validate = validate,
 				  .accompany = accompany,
 				  .release = user_certificates_release,
 				  .deletion_effects = user_certificates_effects,
