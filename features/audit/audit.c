@@ -222,11 +222,7 @@ bool audit_is_at_end(const struct audit *a, enum stream stream, const struct seg
 
 const char *audit_obstacle(const struct audit *a, node_id_t node)
 {
-	if (node == a->config.self)
-		return NULL;
-	if (!net_peer_is_up(a->config.net, node))
-		return "the node is unreachable";
-	return net_peer_level(a->config.net, node) < FEATURE_AUDIT ? "the node's release has no audit trail" : NULL;
+	return node == a->config.self || net_peer_is_up(a->config.net, node) ? NULL : "the node is unreachable";
 }
 
 void audit_step(struct audit *a)

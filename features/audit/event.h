@@ -17,7 +17,7 @@ enum audit_field {
 	AUDIT_OBJECT,
 	AUDIT_DETAIL,
 	AUDIT_OUTCOME,
-	AUDIT_CREDENTIAL_ID, /* a line omits it if it is empty, so that releases without it can read the line */
+	AUDIT_CREDENTIAL_ID, /* a line omits it if it is empty */
 	AUDIT_FIELDS,
 };
 

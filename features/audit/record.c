@@ -71,16 +71,13 @@ void audit_record(struct audit *a, enum audit_class class, const struct audit_ev
 	enum stream stream = class >= AUDIT_CONNECTION ? STREAM_REFUSALS : STREAM_ACTIONS;
 	const char *source = event->text[AUDIT_SOURCE] ? event->text[AUDIT_SOURCE] : "";
 	usec_t now = clock_boottime();
-	struct audit_event recorded = *event;
 	struct buf description = {0};
 	struct repeat *series;
 
 	if (!a || a->is_closed)
 		return;
 	a->status.refusals += stream == STREAM_REFUSALS;
-	if (store_level(a->config.store) < FEATURE_AUDITORS) /* older nodes would take the line for damage */
-		recorded.text[AUDIT_CREDENTIAL_ID] = NULL;
-	entry_describe(&recorded, &description);
+	entry_describe(event, &description);
 	series = class == AUDIT_CHANGE ? NULL : find_series(a, &description);
 	if (series) {
 		series->count++;

@@ -17,8 +17,7 @@ bool encryption_policy_load(struct store *store, struct encryption_policy_spec *
 	struct buf stored = {0};
 	struct unpack u;
 
-	if (store_level(store) < FEATURE_ENCRYPTION ||
-	    !store_spec_is_readable(store, ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME) ||
+	if (!store_spec_is_readable(store, ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME) ||
 	    !store_resource_part(store, ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME, RESOURCE_SPEC, &stored))
 		return false;
 	*ret = (struct encryption_policy_spec){.name = ENCRYPTION_POLICY_NAME};

@@ -8,8 +8,7 @@
 #include "features/gitops/kinds/source.h"
 
 #define GITOPS_DOCUMENTS_MAX     APPLY_DOCUMENTS_MAX
-#define GITOPS_DOCUMENTS_MAX_10  512 /* below FEATURE_AUTOMATION */
-#define GITOPS_MISSED_MAX        16  /* commits before a refused head that are tried */
+#define GITOPS_MISSED_MAX        16 /* commits before a refused head that are tried */
 #define GITOPS_BUNDLE_BYTES_MAX  RESOURCE_LARGE_KIND_BYTES_MAX
 #define GITOPS_TOKEN_BYTES_MAX   8192
 #define GITOPS_MOUNTED_BYTES_MAX (768u << 10) /* the mounted files of one container */

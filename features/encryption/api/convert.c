@@ -18,12 +18,12 @@
 #include <string.h>
 
 const struct param params_vm_encrypt[] = {
-	{"name", PARAM_STRING, "the VM, which must be stopped", .required = true, .level = FEATURE_ENCRYPT_NEW},
+	{"name", PARAM_STRING, "the VM, which must be stopped", .required = true},
 	{0},
 };
 
 const struct param params_volume_encrypt[] = {
-	{"name", PARAM_STRING, "the volume, which must not be in use", .required = true, .level = FEATURE_ENCRYPT_NEW},
+	{"name", PARAM_STRING, "the volume, which must not be in use", .required = true},
 	{0},
 };
 
@@ -122,7 +122,6 @@ static int add_conversion(struct api *api, const struct store_volume *v, const c
 		return e->code;
 	add_job(api, v, id, c);
 	change_add(c, &command_successor_begin_type, &begin);
-	change_require_level(c, FEATURE_ENCRYPT_NEW);
 	effect_add(c->effects, EFFECT_REPLACE, "volume", v->name,
 		   "is replaced by an encrypted copy, and erased once that is verified and in sync");
 	return 0;

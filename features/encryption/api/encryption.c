@@ -40,7 +40,6 @@ static void add_report(struct api *api, const char *name, const struct encryptio
 	encryption_report_encode(report, &encoded);
 	put.spec = (struct message_bin){encoded.data, encoded.len};
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, FEATURE_ENCRYPTION);
 	buf_free(&encoded);
 }
 
@@ -233,16 +232,14 @@ int method_encryption_rewrap(struct api *api, const struct msgpack_object *param
 	if (!has_policy(api))
 		return err_set(e, PROTO_E_NOT_FOUND, "encryption is not enabled (kedge encryption enable)");
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, FEATURE_ENCRYPTION);
 	return 0;
 }
 
 /* ---- the recovery key ---- */
 
 const struct param params_recovery_key[] = {
-	{"public_key", PARAM_STRING, "the public half of the new recovery key", .required = true,
-	 .level = FEATURE_ENCRYPTION},
-	{"replaces", PARAM_STRING, "that of the current one", .required = true, .level = FEATURE_ENCRYPTION},
+	{"public_key", PARAM_STRING, "the public half of the new recovery key", .required = true},
+	{"replaces", PARAM_STRING, "that of the current one", .required = true},
 	{"dry_run", PARAM_BOOLEAN, .help = "only check the request"},
 	{0},
 };
@@ -267,7 +264,6 @@ static void put_recovery_key(struct api *api, const struct encryption_policy_spe
 	put.spec = (struct message_bin){spec.data, spec.len};
 	put.refs = (struct message_bin){refs.data, refs.len};
 	change_add(c, &command_resource_put_type, &put);
-	change_require_level(c, FEATURE_ENCRYPTION);
 	unpack_free(&u);
 	buf_free(&stored);
 	buf_free(&update);

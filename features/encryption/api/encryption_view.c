@@ -146,8 +146,7 @@ int method_encryption_status(struct api *api, const struct msgpack_object *param
 	field_pack(kind_field(&encryption_policy_kind, "require"), &policy, out);
 	pack_kv_str(out, "recovery_key_id", id);
 	pack_kv_str(out, "recovery_public_key", policy.recovery_public_key);
-	if (store_level(api->store) >= FEATURE_ENCRYPT_NEW)
-		pack_kv_str(out, "new_volumes", policy.new_volumes[0] ? policy.new_volumes : "plain");
+	pack_kv_str(out, "new_volumes", policy.new_volumes[0] ? policy.new_volumes : "plain");
 	pack_names(api, "unencrypted_volumes", find_plain_volumes, out);
 	pack_names(api, "unencrypted_snapshots", find_plain_snapshots, out);
 	pack_key(out, "nodes");
@@ -222,7 +221,6 @@ void encryption_find_alerts(struct trouble_list *l)
 		encryption_report_load(l->api->store, &nodes[i], &report);
 		find_of_node(l, nodes[i].name, &report);
 	}
-	if (store_level(l->api->store) >= FEATURE_ENCRYPT_NEW && store_encryption_is_active(l->api->store) &&
-	    strcmp(policy.new_volumes, "plain") != 0)
+	if (store_encryption_is_active(l->api->store) && strcmp(policy.new_volumes, "plain") != 0)
 		find_readable(l);
 }

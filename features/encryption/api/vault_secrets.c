@@ -192,8 +192,7 @@ static void stored_cb(void *ctx, int status, const struct store_result *result)
 
 static void encode_change(const struct fetch *f, const struct buf *secret, struct buf *ret)
 {
-	struct command_head head = {
-		.level = FEATURE_ENCRYPTION, .wall = clock_cluster(), .actor = "vault", .bodies = 2};
+	struct command_head head = {.wall = clock_cluster(), .actor = "vault", .bodies = 2};
 	struct command_resource_expect expect = {resource_key(secret_kind.name, f->name), f->revision};
 	struct command_resource_put put = {.key = expect.key, .secret = {secret->data, secret->len}};
 	struct secret_spec *spec = xcalloc(1, sizeof *spec);
@@ -370,7 +369,7 @@ void key_providers_step(struct api *api)
 		return;
 	v->next_scan = now + SCAN_EVERY;
 	forget_rejections(v, NULL, now);
-	if (!node_leads(api->node) || store_level(api->store) < FEATURE_ENCRYPTION) {
+	if (!node_leads(api->node)) {
 		drop_entries(v, UINT64_MAX);
 		return;
 	}

@@ -194,7 +194,7 @@ static uint64_t note(struct source_history *h, struct resource_key key, struct r
 
 	for (enum kept f = 0; f < KEPT_FIELDS; f++)
 		now.fields |= (uint64_t)(unpack_key(map, names[f]) != NULL) << f;
-	now.has_values = now.fields && store_level(h->api->store) >= FEATURE_CHANGED_FIELDS;
+	now.has_values = now.fields != 0;
 	if (now.has_values) {
 		read_document(map, now.values);
 		read_stored_spec(h->api, &object, now.values);

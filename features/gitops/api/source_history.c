@@ -44,17 +44,14 @@ static void amend_cb(void *ctx, const struct msgpack_object *doc, struct buf *re
 	struct source_plan *plan = ctx;
 	const struct resource_key key = inventory_key_of(doc);
 	const struct kind *k = kind_named(key.kind);
-	bool has_level = store_level(plan->api->store) >= FEATURE_REVERTS;
 	const struct store_vm *vm;
 
 	if (k != &vm_kind && k != &volume_kind && !k->sample_vm)
 		return;
-	if (has_level)
-		apply_fill_defaults(plan->api, &plan->change, DEFAULTS_SENT, doc, ret);
+	apply_fill_defaults(plan->api, &plan->change, DEFAULTS_SENT, doc, ret);
 	if (ret->len == 0)
 		unpack_copy(doc, ret);
-	if (has_level)
-		fields_amend(plan, ret);
+	fields_amend(plan, ret);
 	vm = k == &vm_kind ? node_find_vm(plan->api->node, key.name) : NULL;
 	if (k == &vm_kind && !vm)
 		identity_amend(plan, ret);
@@ -97,7 +94,6 @@ void history_free(struct source_history *h)
 	buf_free(&h->stated_before);
 	buf_free(&h->stated);
 	buf_free(&h->revived);
-	buf_free(&h->pruned);
 	buf_free(&h->pruned_before);
 	buf_free(&h->pruned_diskless);
 }

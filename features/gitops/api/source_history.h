@@ -15,8 +15,8 @@ struct source_history {
 		struct unpack opened;
 		const struct msgpack_object *root;
 	} own, others[SOURCES_MAX];
-	struct buf stated_before, stated;                           /* source_fields.c */
-	struct buf revived, pruned, pruned_before, pruned_diskless; /* source_identity.c */
+	struct buf stated_before, stated;                   /* source_fields.c */
+	struct buf revived, pruned_before, pruned_diskless; /* source_identity.c */
 };
 
 /* ---- source_history.c ---- */
@@ -49,9 +49,7 @@ void fields_pack(struct source_plan *plan, struct buf *ret);
 void identity_amend(struct source_plan *plan, struct buf *doc);
 /* After the last document: drop the records that no revert can use. */
 void identity_finish(struct source_plan *plan);
-/* After that, record a VM that is to be pruned. False: there is no space. */
-bool identity_remember(struct source_plan *plan, const char *name);
-/* After the command that deletes it. */
+/* Mark a VM as pruned, after the command that deletes it. */
 void identity_note_pruned(struct source_plan *plan, const char *name);
 /* The records to store, the most valuable first. */
 void identity_pack(const struct source_history *h, struct buf *ret);

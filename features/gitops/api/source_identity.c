@@ -3,8 +3,8 @@
  * its cloud-init instance ID and its backups, and with the values that its document leaves open. Names are reused, so
  * the ID of its first disk decides whether it is the same VM. For a VM without disks, its project does.
  *
- * The records are those of store/vms/deleted.h. An inventory has only the VMs that were pruned below FEATURE_UNDELETE.
- */
+ * The records are those of store/vms/deleted.h. An inventory has only the VMs that were pruned before
+ * Kedge kept those. */
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply/apply.h"
@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define RECORDS_BYTES_MAX  (RESOURCE_LARGE_BYTES_MAX / 4 * 3)
 #define DISKLESS_BYTES_MAX (64U << 10) /* nothing else ever makes their records obsolete */
 
 /* The `source_flags` of a deleted VM, which are stored. */
@@ -25,7 +24,7 @@ enum { WAS_PRUNED = 1, KEEPS_STOPPED = 2, KEEPS_NETWORKS = 4, KEEPS_LOGIN = 8 };
 struct pruned_vm {
 	char name[NAME_BYTES_MAX], uuid[UUID_BYTES];
 	char volume[VOLUME_NAME_ID]; /* the ID of its first disk, or "" */
-	/* From FEATURE_REVERTS: */
+	/* The oldest stored records end here. */
 	char project[NAME_BYTES_MAX];
 	uint64_t revision;
 	const struct msgpack_object *fields, *nics, *container;
@@ -104,50 +103,20 @@ static void pack_details(const char *project, uint64_t revision, uint32_t flags,
 	free(spec);
 }
 
-bool identity_remember(struct source_plan *plan, const char *name)
-{
-	struct source_history *h = &plan->history;
-	const struct store_vm *vm = node_find_vm(plan->api->node, name);
-	size_t n_disks = 0, length = h->pruned.len;
-	const struct store_volume *disks = vm ? node_disks(plan->api->node, vm, &n_disks) : NULL;
-	bool has_level = store_level(plan->api->store) >= FEATURE_REVERTS;
-	struct pack p = {.out = &h->pruned};
-	struct store_resource row;
-	struct buf stored = {0};
-
-	if (!vm || (n_disks == 0 && !has_level) || store_level(plan->api->store) >= FEATURE_UNDELETE)
-		return true;
-	pack_array(&p);
-	pack_str(&p, name);
-	pack_str(&p, vm->spec.uuid);
-	pack_str(&p, n_disks > 0 ? disks[0].id : "");
-	if (has_level) {
-		(void)store_resource(plan->api->store, "vm", name, &row);
-		(void)store_spec(plan->api->store, "vm", name, &stored);
-		pack_details(row.project, row.revision, find_flags(h, vm), &stored, &p);
-	}
-	pack_end(&p);
-	if (h->pruned.len + h->pruned_before.len > RECORDS_BYTES_MAX)
-		h->pruned.len = length;
-	return h->pruned.len > length;
-}
-
 void identity_note_pruned(struct source_plan *plan, const char *name)
 {
 	const struct store_vm *vm = node_find_vm(plan->api->node, name);
 	struct command_vm_pruned pruned;
 
-	if (!vm || store_level(plan->api->store) < FEATURE_UNDELETE)
+	if (!vm)
 		return;
 	memcpy(pruned.uuid, vm->spec.uuid, sizeof pruned.uuid);
 	pruned.source_flags = find_flags(&plan->history, vm);
 	change_add(&plan->change, &command_vm_pruned_type, &pruned);
-	change_require_level(&plan->change, FEATURE_UNDELETE);
 }
 
 void identity_pack(const struct source_history *h, struct buf *ret)
 {
-	buf_append(ret, h->pruned.data, h->pruned.len);
 	buf_append(ret, h->pruned_before.data, h->pruned_before.len);
 	buf_append(ret, h->pruned_diskless.data, h->pruned_diskless.len);
 }

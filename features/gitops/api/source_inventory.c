@@ -101,8 +101,7 @@ void inventory_put(struct api *api, const char *source, const struct inventory *
 		pack_end(&p);
 	}
 	pack_end(&p);
-	if (store_level(api->store) >= FEATURE_AUTOMATION)
-		pack_records("pruned", pruned, &p);
+	pack_records("pruned", pruned, &p);
 	pack_records("stated", stated, &p);
 	pack_end(&p);
 	put.spec = (struct message_bin){packed.data, packed.len};

@@ -42,10 +42,6 @@ static int list_objects(const struct source_plan *plan, struct inventory *ret, s
 	const struct msgpack_object *documents = unpack_key(plan->params.root, "documents");
 
 	CHECK(unpack_count(documents) <= GITOPS_DOCUMENTS_MAX);
-	if (unpack_count(documents) > GITOPS_DOCUMENTS_MAX_10 && store_level(plan->api->store) < FEATURE_AUTOMATION)
-		return err_set(e, PROTO_E_TOO_MANY,
-			       "more than %d documents: finish the upgrade, or split the directory",
-			       GITOPS_DOCUMENTS_MAX_10);
 	for (ret->n = 0; ret->n < unpack_count(documents); ret->n++) {
 		ret->objects[ret->n] = inventory_key_of(unpack_at(documents, ret->n));
 		if (!gitops_may_define(ret->objects[ret->n].kind))
@@ -238,8 +234,6 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 		    !may_delete(plan, &plan->who, old, key))
 			continue;
 		why = obstacle(plan->api, key);
-		if (!why && strcmp(key->kind, "vm") == 0 && !identity_remember(plan, key->name))
-			why = "not pruned, because too many pruned VMs await a revert: finish the upgrade";
 		if (!why) {
 			rc = add_deletion(plan, key, e);
 		} else if (next->n < ARRAY_LEN(next->objects)) {

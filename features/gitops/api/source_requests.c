@@ -9,7 +9,7 @@
 #define DRIFT_SHOWN 32
 
 const struct param params_source_sync[] = {
-	{"name", PARAM_STRING, .help = "the source's name", .required = true, .level = FEATURE_GITOPS},
+	{"name", PARAM_STRING, .help = "the source's name", .required = true},
 	{"force", PARAM_BOOLEAN, .help = "also correct drift"},
 	{"dry_run", PARAM_BOOLEAN, .help = "only plan the newest commit, into `status.plan`"},
 	{0},

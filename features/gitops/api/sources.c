@@ -77,9 +77,7 @@ static void forget(struct source *s)
 static void propose(struct check *k, const struct change *c,
 		    void (*done)(void *ctx, int status, const struct store_result *result))
 {
-	struct command_head head = {.level = c->level > FEATURE_GITOPS ? c->level : FEATURE_GITOPS,
-				    .wall = clock_cluster(),
-				    .bodies = c->n_bodies + 1};
+	struct command_head head = {.level = c->level, .wall = clock_cluster(), .bodies = c->n_bodies + 1};
 	struct command_resource_expect unchanged = {resource_key(SOURCE_KIND, k->source->name), k->source->revision};
 	struct buf entry = {0};
 	char name[41];

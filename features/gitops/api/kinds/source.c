@@ -57,18 +57,6 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 		judge_objects(api, name, r);
 }
 
-static int validate(struct plan *plan, struct mistake *)
-{
-	const struct source_spec *spec = plan->spec;
-	struct source_url url;
-
-	if ((source_url_parse(spec->url, &url) && url.user[0]) || source_has_principals(spec->signers)) {
-		plan->level = FEATURE_AUTOMATION;
-		plan->feature = "a user in url, or a principal in signers,";
-	}
-	return 0;
-}
-
 void sources_find_alerts(struct trouble_list *l)
 {
 	char names[SOURCES_MAX][NAME_BYTES_MAX];
@@ -96,7 +84,6 @@ const struct kind_ops source_ops = {
 	.limit = SOURCES_MAX,
 	.outlasts_grant = true,
 	.gives_access = true,
-	.validate = validate,
 	.readiness = judge,
 	.status = pack_status,
 	.release = inventory_delete,
