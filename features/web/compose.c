@@ -12,7 +12,6 @@ static void convert(struct request *r, const json_t *body)
 	const char *name = member_text(body, "name"), *address = member_text(body, "address");
 	struct compose c = {.name = name[0] ? name : NULL,
 			    .address = address[0] ? address : NULL,
-			    .lacks_runtime = json_is_true(json_object_get(body, "lacks_runtime")),
 			    .encrypts = json_is_true(json_object_get(body, "encrypts"))};
 	char *text;
 

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-/* A @name that ends in "?" may be absent. So must be each new key, because an earlier release may be responding.
+/* A @name that ends in "?" may be absent. So must be each new key, because the previous release may be responding.
  *
  * @type is string, time, integer, uint64, boolean, map (of strings), object (of anything), the name of a result, or the
  * values of an enumeration, as in "up|down". It may be followed by "[]" for a list, or by "|null". */

@@ -101,8 +101,7 @@ static void proposed_cb(void *ctx, int, const struct store_result *)
 /* If it is lost, the next leader orders again. */
 static void propose(struct acme *a, const struct command_acme *command)
 {
-	const struct command_head head = {
-		.level = FEATURE_PKI, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
+	const struct command_head head = {.wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct buf entry = {0};
 
 	command_begin(&head, &entry);
@@ -265,8 +264,7 @@ static void look(struct acme *a)
 
 void acme_step(struct acme *a, usec_t now)
 {
-	if (now < a->next_look || a->order || a->is_proposing || !node_leads(a->api->node) ||
-	    store_level(a->api->store) < FEATURE_PKI)
+	if (now < a->next_look || a->order || a->is_proposing || !node_leads(a->api->node))
 		return;
 	a->next_look = now + LOOK_EVERY;
 	look(a);

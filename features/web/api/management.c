@@ -133,7 +133,6 @@ void web_management_step(struct web_management *m, struct api *api, usec_t now)
 		return;
 	if (m->change.n_bodies > 0) {
 		m->next_check = now + RETRY_AFTER;
-		change_require_level(&m->change, FEATURE_MANAGEMENT);
 		(void)controller_propose(api, &(struct resource_key){"web-server", MANAGEMENT_NAME}, &m->change,
 					 applied_cb, NULL);
 	} else if (now >= m->next_check || strcmp(m->issuer, api->ca_fingerprint) != 0) {

@@ -134,10 +134,9 @@ export function failovers(vm?: string): Query<Failover[]> {
     async () => (await rpc<{ failovers: Failover[] }>('failover.list', { vm })).failovers);
 }
 
-/** Without `kind`, the VMs and the nodes, which is all that an earlier release offers. */
+/** Without `kind`, the VMs and the nodes. */
 export function top(kind?: 'node' | 'volume'): Top | undefined {
-  const all = (): Promise<Top> => rpc<Top>('metrics.top');
-  return query(`metrics.top ${kind}`, 5000, () => kind ? rpc<Top>('metrics.top', { kind }).catch(all) : all(), 0).data;
+  return query(`metrics.top ${kind}`, 5000, () => rpc<Top>('metrics.top', { kind }), 0).data;
 }
 
 export function cpuUsage(of: 'vms' | 'nodes'): Map<string, number | null> {

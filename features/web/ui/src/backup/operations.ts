@@ -211,7 +211,7 @@ export function stopNote(vm: Vm | undefined): Child {
     : note('warn', `${vm.name} must be stopped first.`, h('div.actions', {}, changeButton('Shut down', stop)));
 }
 
-/** The empty string if the rollback is possible once the VM has stopped, or if an older release or a slow target cannot tell. */
+/** The empty string if the rollback is possible once the VM has stopped, or if a slow target cannot tell. */
 function rollbackObstacle(point: Point): Promise<string> {
   return rpc('backup.rollback', { ...addressOf(point), dry_run: true }).then(
     () => '', error => error instanceof ApiError && ['conflict', 'denied', 'not-found'].includes(error.symbol) ? messageOf(error) : '');

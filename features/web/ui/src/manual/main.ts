@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The script of the manual's pages: the theme, the search, and links to sections that have moved.
+// The script of the manual's pages: the theme and the search.
 import { Child, h, redraw, render } from '../dom';
 import { setTheme } from '../preferences';
 import { findSections, Index, loadIndex } from './search';
@@ -32,15 +32,6 @@ function clear(): void {
   redraw();
 }
 
-/** A section that has moved leaves its anchor directly in front of a link to the new place. */
-function followMovedSection(): void {
-  let node: Node | null = document.getElementById(location.hash.slice(1));
-  while (node instanceof HTMLAnchorElement && !node.href) node = node.nextSibling;
-  if (node instanceof HTMLAnchorElement) location.replace(node.href);
-}
-
 const root = document.querySelector('[role=search]');
 setTheme();
-followMovedSection();
-addEventListener('hashchange', followMovedSection);
 if (root) render(root, view);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The event log.
-import { messageOf, UPGRADE_ADVICE } from '../api';
+import { messageOf } from '../api';
 import { Child, h, redraw } from '../dom';
 import { count, withLocalTimes } from '../format';
 import { parametersOf, parseBound, Period, periodControls } from '../period';
@@ -25,12 +25,11 @@ export function eventList(events: ClusterEvent[], limit: number, showsObject = t
       showsObject && !event.text.includes(`${event.object}:`) && [h('b', {}, objectOf(event)), ' '], withLocalTimes(event.text)))));
 }
 
-/** The node selects by the object's ID. One of an earlier release ignores the parameters, and returns no `selection`. */
+/** The node selects by the object's ID. */
 export function eventsAbout(kind: string, name: string, limit = 12): Child {
   const result = query(`events ${kind}/${name} ${limit}`, REFRESH_MS,
-    () => read<{ events: ClusterEvent[]; selection?: unknown }>('events', { kind, name, limit }));
-  const byName = () => allEvents().filter(event => event.object === name && [kind, 'alert'].includes(event.kind));
-  return loaded(result, ({ events, selection }) => eventList(selection ? events : byName(), limit, false));
+    () => read<{ events: ClusterEvent[] }>('events', { kind, name, limit }));
+  return loaded(result, ({ events }) => eventList(events, limit, false));
 }
 
 interface Listing { events: ClusterEvent[]; hasOlder: boolean }
@@ -39,8 +38,7 @@ interface Listing { events: ClusterEvent[]; hasOlder: boolean }
 async function readOlder(period: Period, newer: ClusterEvent[]): Promise<Listing> {
   const before = newer[0]?.id, parameters: Doc = { ...parametersOf(period), limit: EVENTS_MAX };
   if (before) parameters.before = before;
-  const { events, selection } = await read<{ events: ClusterEvent[]; selection?: { before?: number } }>('events', parameters);
-  if (!selection || selection.before !== before) throw new Error(UPGRADE_ADVICE);
+  const { events } = await read<{ events: ClusterEvent[] }>('events', parameters);
   return { events: [...events, ...newer], hasOlder: events.length === EVENTS_MAX };
 }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The history of tasks: jobs, scheduled backups and migrations.
 import { h } from '../dom';
-import { jobTable, taskTable } from '../jobs';
-import { jobs, tasks } from '../query';
+import { taskTable } from '../jobs';
+import { tasks } from '../query';
 import { Page } from '../route';
 import { button, heading, loaded } from '../widgets';
 
@@ -16,11 +16,10 @@ export function tasksPage(): Page {
       const result = tasks(limit, limit === ROWS_MAX ? 10e3 : 1500);
       return [
         heading({ title: 'Tasks', lead: 'Jobs, scheduled backups and migrations. Running ones are first, and then the newest.' }),
-        h('section.card', {}, result.error && !result.data ? loaded(jobs(), rows => jobTable('jobs', rows)) // an earlier release has only jobs
-          : loaded(result, data => [
-            taskTable('tasks', data.tasks, true),
-            limit < ROWS_MAX && data.tasks.length === limit && h('p.more', {}, button('Load older tasks', () => limit = ROWS_MAX)),
-          ])),
+        h('section.card', {}, loaded(result, data => [
+          taskTable('tasks', data.tasks, true),
+          limit < ROWS_MAX && data.tasks.length === limit && h('p.more', {}, button('Load older tasks', () => limit = ROWS_MAX)),
+        ])),
       ];
     },
   };

@@ -102,7 +102,7 @@ function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
   ];
 }
 
-/** A cluster that is being upgraded refuses the field, so it is sent only once it is used. */
+/** An unchanged `backup` stays as the document has it, so a default is not written into it. */
 function withBackup(disk: Doc, values: Doc): Doc {
   return { ...disk, ...values, backup: values.backup === (disk.backup ?? true) ? disk.backup : values.backup };
 }

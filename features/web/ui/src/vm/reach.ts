@@ -63,7 +63,7 @@ function packetOf({ protocol, source, destination, port }: Drop): string {
   return destination ? `${protocol} from ${source} to ${destination}${port ? ` port ${port}` : ''}` : `frame from ${source}`;
 }
 
-/** An error is no alarm: the VM may be moving, or its node may have an earlier release. */
+/** An error is no alarm: the VM may be moving. */
 export function lostTrafficCard(name: string): Child {
   const { data, error } = query(`drops ${name}`, DROPS_MAX_AGE_MS, () => rpc<{ drops: Drop[] }>('vm.drops', { name }));
   return card('Last drops', canWrite('vm') && button('Test a connection', () => testConnection(name), { class: 'small' }),

@@ -29,9 +29,8 @@ export function composeSource(): Source {
       yield { name: 'variables', label: 'Variables', type: 'lines', example: 'TAG=1.27', isOptional: true, isExact: true, help: 'As in .env.' };
     },
     async plan({ compose, variables, published, project, stack: name }) {
-      const cluster = await rpc<{ has_runtime?: boolean; encrypts?: boolean }>('vm.files', { name: 'none' });
-      const abilities = { lacks_runtime: !cluster.has_runtime, encrypts: !!(cluster.has_runtime && cluster.encrypts) };
-      stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published, ...abilities } });
+      const { encrypts = false } = await rpc<{ encrypts?: boolean }>('vm.files', { name: 'none' });
+      stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published, encrypts } });
       stack.documents = stack.documents.map(document => ({ ...document, project }));
       return dryRun(stack);
     },
