@@ -63,8 +63,8 @@ type Request struct {
 type Error struct {
 	Status       int `json:"-"`
 	Symbol, Text string
-	Field        string          // the path in the document, such as disks.0.size
-	Detail       json.RawMessage // a string or null; empty from an earlier release
+	Field        string // the path in the document, such as disks.0.size
+	Detail       string
 }
 
 func (e *Error) Error() string { return e.Text }

@@ -19,7 +19,7 @@ type resource struct {
 	UID           float64
 	Revision      json.Number
 	Spec, Status  object
-	Health        *health // nil from an older cluster
+	Health        health
 }
 
 // isObjectOf reports whether r exists and is not a later object of the same name. An import has no uid yet, and an

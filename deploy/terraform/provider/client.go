@@ -7,7 +7,6 @@ package main
 import (
 	"errors"
 	"net/http"
-	"strings"
 
 	"kedge/rest"
 )
@@ -30,6 +29,5 @@ func lacksObject(err error) bool {
 	if !errors.As(err, &failure) {
 		return false
 	}
-	return failure.Status == http.StatusNotFound || string(failure.Detail) == `"reference"` ||
-		len(failure.Detail) == 0 && strings.Contains(failure.Text, "not found")
+	return failure.Status == http.StatusNotFound || failure.Detail == "reference"
 }

@@ -14,8 +14,8 @@ type health struct{ State, Reason, Needs string }
 func (ch *change) awaitHealth(c *client) error {
 	var last health
 	err := c.await(ch.kind.plural(), ch.name(), func(r *resource) string {
-		if last = (health{State: "ready"}); r != nil && r.Health != nil {
-			last = *r.Health
+		if last = (health{State: "ready"}); r != nil {
+			last = r.Health
 		}
 		if last.State == "ready" || last.Needs != "" {
 			return ""

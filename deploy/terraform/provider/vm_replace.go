@@ -6,25 +6,17 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 )
 
-// levelSetAside is the first cluster feature level at which every node has volume.set_aside.
-const levelSetAside = 22
-
 func (vmHooks) checkSuccessor(c *client, ch, next *change, current *resource) error {
 	p := next.updateOf(current)
 	document := p.Documents[0]
 	document["run"] = next.planned["run"] != false
-	if next.name() == ch.name() && ch.prior["delete_disks"] != true {
-		if next.planned["reuse_disks"] == true {
-			return c.rehearse(p)
-		} else if err := ch.checkSetAside(c); err != nil {
-			return err
-		}
+	if next.name() == ch.name() && ch.prior["delete_disks"] != true && next.planned["reuse_disks"] == true {
+		return c.rehearse(p)
 	}
 	if err := ch.checkNewDisks(c, next); err != nil {
 		return err
@@ -66,17 +58,6 @@ func (ch *change) stoppedTwin() *change {
 	}
 	twin.plan()
 	return twin
-}
-
-func (ch *change) checkSetAside(c *client) error {
-	if len(ownVolumes(ch.prior)) == 0 {
-		return nil
-	}
-	var status struct{ Level int }
-	if err := c.Read("/v1/status", &status); err != nil || status.Level >= levelSetAside {
-		return err
-	}
-	return errors.New("the old disks would be in its way; upgrade the cluster, or set reuse_disks or delete_disks")
 }
 
 func (ch *change) checkNewDisks(c *client, next *change) error {

@@ -27,7 +27,7 @@ func amendResultSchema(vm *field) {
 }
 
 func (r *resource) needsRestart() bool {
-	return r != nil && r.Health != nil && r.Health.Needs == "restart"
+	return r != nil && r.Health.Needs == "restart"
 }
 
 func configuredAddresses(vm object) []any {

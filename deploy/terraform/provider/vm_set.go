@@ -4,8 +4,6 @@
 
 package main
 
-import "fmt"
-
 type vmSetHooks struct{ defaultHooks }
 
 func (vmSetHooks) amendSchema(set *field) {
@@ -84,28 +82,4 @@ func (vmSetHooks) delete(c *client, ch *change, set *resource) error {
 		}
 	}
 	return eraseVolumes(c, volumes)
-}
-
-// awaitReady is for a cluster that reports no health.
-func (vmSetHooks) awaitReady(c *client, ch *change) error {
-	var failure error
-	err := c.await(ch.kind.plural(), ch.name(), func(set *resource) string {
-		if set == nil || set.Health != nil {
-			return ""
-		}
-		switch state := set.Status["state"]; state {
-		case "ready", "paused":
-		case "refused":
-			failure = fmt.Errorf("the change is committed, but a member is refused: %v", set.Status["error"])
-		case "halted":
-			failure = fmt.Errorf("the update is halted, because a new member failed (kedge vm-set show %s)", set.Name)
-		default:
-			return fmt.Sprintf("still %v (kedge vm-set show %s)", state, set.Name)
-		}
-		return ""
-	})
-	if err != nil {
-		return err
-	}
-	return failure
 }

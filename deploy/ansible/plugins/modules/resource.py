@@ -400,9 +400,7 @@ def restart_if_due(kedge: Kedge, change: Change) -> None:
 
 
 def names_in(kedge: Kedge, text: str) -> list[dict[str, Any]]:
-    """A policy could refuse the dry run, which only an older kedge needs."""
-    answer = kedge.run("validate", "-f", kedge.module.params["src"] or "-", text=text)
-    return answer.get("objects") or apply(kedge, text, dry_run=True)
+    return kedge.run("validate", "-f", kedge.module.params["src"] or "-", text=text)["objects"]
 
 
 def delete(kedge: Kedge, documents: Documents) -> list[Change]:
@@ -419,7 +417,7 @@ def delete_one(kedge: Kedge, kind: str, name: str) -> Change:
     if not found:
         return {"kind": kind, "name": name, "action": "none"}
     code, plan = kedge.attempt("delete", kind, name, "--dry-run")[:2]
-    if code == 0:  # an older kedge has no --dry-run
+    if code == 0:
         kedge.effects += json.loads(plan).get("effects", [])
     if not kedge.module.check_mode:
         kedge.run("delete", kind, name, missing_ok=True)
