@@ -3,7 +3,11 @@
  *
  * One task per plan runs on the leader. At the plan's interval, it looks for the newest backup of that configuration.
  * If that backup or this site's configuration has changed, it updates the selected members, copies the objects that the
- * VMs need, and records the VMs' state. During a job it runs only at the job's request. */
+ * VMs need, and records the VMs' state. During a job it runs only at the job's request.
+ *
+ * The `level` in that backup is the only sign of the other site's release. The plan's note keeps it as `version`, and
+ * a plan without standbys reads nothing else. */
+#include "base/version.h"
 #include "features/second_site/internal.h"
 #include "features/second_site/selection.h"
 
@@ -17,18 +21,20 @@
 
 /* The lowest `level` in a stored configuration that has the definition and the references of every VM. */
 constexpr uint64_t FORMAT_WITH_DEFINITIONS = 20;
+constexpr usec_t LEVEL_READ_EVERY = 3600 * USEC_PER_SEC;
 
 /* The task that watches the other site's configuration for one plan. */
 struct config_watch {
 	struct task task; /* task.job.object names the plan */
 	_Atomic bool is_due;
 
-	/* Only the event loop uses these three fields. */
-	uint64_t revision; /* the plan's revision at the last step */
+	/* Only the event loop uses these four fields. */
+	uint64_t revision;      /* the plan's revision at the last step */
+	usec_t next_level_read; /* for a plan without standbys; 0: at once */
 	bool is_busy, is_requested;
 
 	struct recovery_plan_spec plan;
-	bool serves_job;
+	bool serves_job, reads_only_level;
 	struct site_note note;
 	struct store_stamp stamp;
 	char point[DIGEST_BYTES_MAX]; /* the configuration backup last applied, at @stamp; "": none */
@@ -79,8 +85,16 @@ static int load_plan_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Prepares a run of the watcher @arg. Returns CALL_YES if the run is needed: the plan has a selector or a VM that is
- * not active here, and it has no job other than one that requested this run. */
+/* Returns true if a plan without standbys must read the other site's level. A level never falls, so the read is
+ * repeated only while the level is unknown or too low. */
+static bool is_level_due(const struct config_watch *c)
+{
+	return c->next_level_read == 0 ||
+	       (c->note.version < CLUSTER_LEVEL_LOWEST && clock_boottime() >= c->next_level_read);
+}
+
+/* Prepares a run of the watcher @arg. Returns CALL_YES if the run is needed: the plan has a selector, a VM that is not
+ * active here, or a level to read, and it has no job other than one that requested this run. */
 static int begin_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -101,6 +115,11 @@ static int begin_cb(struct task *t, void *arg)
 	c->is_busy = recovery_plan_has_selector(&c->plan);
 	for (size_t i = 0; i < c->plan.n_vms; i++)
 		c->is_busy |= is_passive(config, c->plan.vms[i]);
+	c->reads_only_level = !c->is_busy && !c->serves_job && is_level_due(c);
+	if (c->reads_only_level) {
+		c->is_busy = true;
+		c->next_level_read = clock_boottime() + LEVEL_READ_EVERY;
+	}
 	return c->is_busy ? CALL_YES : 0;
 }
 
@@ -143,22 +162,27 @@ static int record_run_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Reads the configuration backup @point, and updates the plan's selected members and copied objects from it. A
- * configuration without the definitions of its VMs is ignored. */
-static int read_configuration(struct config_watch *c, const struct repository_point *point, struct object_sync *carry)
+/* Opens the configuration backup @point in @r, and sets the note's `version` to its level, or to 0 without a backup. */
+static int open_configuration(struct config_watch *c, const struct repository_point *point, struct rebuild *r)
 {
-	struct rebuild *r = &carry->rebuild;
-	uint64_t level = 0;
 	int rc;
 
 	r->request.source = c->task.spec.source;
 	memcpy(r->request.point, point->id, sizeof r->request.point);
 	rc = point->id[0] ? survey_read(r) : 0;
-	if (rc < 0)
+	if (rc == 0 && !unpack_u64(unpack_key(r->configuration.definition.root, "level"), &c->note.version))
+		c->note.version = 0;
+	return rc;
+}
+
+/* Reads the configuration backup @point, and updates the plan's selected members and copied objects from it. A
+ * configuration without the definitions of its VMs is ignored. */
+static int read_configuration(struct config_watch *c, const struct repository_point *point, struct object_sync *carry)
+{
+	int rc = open_configuration(c, point, &carry->rebuild);
+
+	if (rc < 0 || c->note.version < FORMAT_WITH_DEFINITIONS)
 		return rc;
-	(void)unpack_u64(unpack_key(r->configuration.definition.root, "level"), &level);
-	if (level < FORMAT_WITH_DEFINITIONS)
-		return 0;
 	if (recovery_plan_has_selector(&c->plan))
 		rc = site_commit_found(&c->task, selection_follow_peer_cb, carry);
 	if (rc == 0)
@@ -207,6 +231,25 @@ static int sync_configuration(struct config_watch *c)
 	return rc;
 }
 
+/* Records the level of the other site's newest configuration backup. A failure is no problem of the plan, because no
+ * VM of this site depends on that backup. */
+static void update_level(struct config_watch *c)
+{
+	struct object_sync carry = {.rebuild.task = &c->task, .plan = &c->plan};
+	struct repository_point point = {0};
+	uint64_t known = c->note.version;
+	int rc = find_configuration(c, &point);
+
+	if (rc == 0)
+		rc = open_configuration(c, &point, &carry.rebuild);
+	if (rc == 0 && c->note.version != known && !c->task.control.cancel)
+		rc = site_commit_found(&c->task, record_run_cb, &carry);
+	if (rc < 0)
+		log_debug("recovery plan %s: the other site's level is not read, ignoring: %s", c->plan.name,
+			  c->task.error.text);
+	survey_close(&carry.rebuild);
+}
+
 static int end_cb(struct task *, void *arg)
 {
 	((struct config_watch *)arg)->is_busy = false;
@@ -219,10 +262,12 @@ static void run(struct task *t)
 	struct config_watch *c = CONTAINER_OF(t, struct config_watch, task);
 
 	while (!t->control.cancel) {
+		bool is_needed = task_call(t, begin_cb, c) == CALL_YES;
 		usec_t next;
 
-		if (task_call(t, begin_cb, c) == CALL_YES &&
-		    (sync_configuration(c) < 0 || (!c->serves_job && names_follow(t) < 0)))
+		if (is_needed && c->reads_only_level)
+			update_level(c);
+		else if (is_needed && (sync_configuration(c) < 0 || (!c->serves_job && names_follow(t) < 0)))
 			c->point[0] = '\0';
 		if (task_call(t, end_cb, c) < 0)
 			return;
@@ -268,8 +313,10 @@ void config_watch_step(struct backups *b)
 			text_fit(c->task.job.object, sizeof c->task.job.object, plans[i]);
 			task_start(b, &c->task);
 		}
-		if (c->revision != row.revision)
+		if (c->revision != row.revision) {
 			c->is_due = true;
+			c->next_level_read = 0;
+		}
 		c->revision = row.revision;
 	}
 }

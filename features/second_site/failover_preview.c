@@ -2,6 +2,8 @@
  * Previews a failover: lists the objects that a plan needs besides the disks, and warns of what would be missing. */
 #include "features/second_site/objects.h"
 
+#include "base/version.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -138,6 +140,16 @@ static void visit_leftovers(const struct walk *w)
 			       vms[i].spec.name);
 }
 
+/* Reports that the other site runs a release that this one does not work with. The remark blocks nothing, because the
+ * points that such a site has left behind stay usable. */
+static void visit_release(const struct walk *w, const struct site_note *note)
+{
+	if (note->version && note->version < CLUSTER_LEVEL_LOWEST)
+		remark(w, SITE_PLAN_KIND, w->plan->name,
+		       "the other site's release was too old at the last backup of its configuration; install "
+		       "release " RELEASE_LOWEST " or later there");
+}
+
 void failover_preview_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
 			   failover_preview_visit visit, void *ctx)
 {
@@ -147,6 +159,7 @@ void failover_preview_list(const struct backups *b, const struct recovery_plan_s
 	size_t n_active = 0;
 	usec_t newest = 0;
 	struct site_note note;
+	bool has_note = store_site_note(store, SITE_PLAN_KIND, plan->name, &note);
 
 	for (size_t i = 0; i < plan->n_vms; i++) {
 		struct site_view v;
@@ -158,6 +171,7 @@ void failover_preview_list(const struct backups *b, const struct recovery_plan_s
 		if (v.exists && v.row.role >= SITE_STANDBY)
 			visit_standby(&w, &v.row, job);
 	}
+	visit_release(&w, &note);
 	visit_unmatched(&w);
 	visit_leftovers(&w);
 	if (n_active > 0 && !backup_plan_duty(&b->plan, &key))
@@ -167,7 +181,7 @@ void failover_preview_list(const struct backups *b, const struct recovery_plan_s
 		       plan->target);
 	if (n_active == plan->n_vms)
 		return;
-	if (store_site_note(store, SITE_PLAN_KIND, plan->name, &note) && !note.time && !note.problem[0])
+	if (has_note && !note.version && !note.time && !note.problem[0])
 		remark(&w, SITE_PLAN_KIND, plan->name,
 		       "carries no networks, secrets, load balancers or sets; that needs include: [configuration] in "
 		       "the other site's backup policy");
