@@ -8,7 +8,9 @@ usage: tests/style.py              check the tree, after checking that each rule
 Prints one line per violation and ends with the counts, one case per rule and one per planted violation.
 """
 import concurrent.futures
+import functools
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -167,7 +169,6 @@ MESSAGE_SEARCHES = {
     **dict.fromkeys(("features/backup/liveness.c", "features/second_site/job.c", "features/compose/api/feature.c",
                      "features/containers/api/repair.c"), (["REASON_"], STORED_REASON)),
     "agent/node/node_power_off.c": (["REASON_"], STORED_REASON),
-    "features/metrics/failovers.c": (["REASON_FAILOVER"], STORED_REASON),
     "deploy/terraform/provider/client.go": (["not found"], EARLIER_RELEASE),
     "features/fleet/hub_rollouts.c": (["FLEET_VALUE_MISSING"], EARLIER_RELEASE),
     "features/web/ui/src/pages/vms.ts": (["the program "], EARLIER_RELEASE),
@@ -190,16 +191,18 @@ OWN_ERROR_READERS = {
     "features/audit/api/audit_hooks.c": "it scans only the head of each response, because the result can be long",
 }
 OWN_TRANSIENT_SETS = {}
+OLD_LEVELS_READERS = ("store/", "tests/unit/store/")
 WALL_CLOCK_FILE = "base/clock.c"
-CLANG_FORMAT = "clang-format-19"  # Debian 12 and 13 both have it; other releases format a little differently
-# Old files that release 19 would change. Only Debian 12 has their formatter.
-OLD_CLANG_FORMAT = "clang-format-14"
+CLANG_FORMAT = "clang-format-22"  # other releases format a little differently
+# Old files that it would change.
 OLD_FORMAT_FILES = {
-    "agent/node/node.h", "agent/node/node_status.c", "base/timing.h", "base/types.h", "proto/message.h",
-    "proto/resource/internal.h", "proto/resource/table.h", "store/database/sql.h", "tests/sim/disks.c", "tests/sim/faults.c",
-    "tests/unit/node/test_started.c", "tests/unit/volume/test_volume_nbd_client.c", "tests/unit/volume/test_volume_nbd_help.c",
+    "agent/api/vms/networks.c", "agent/node/node_networks.c", "base/limits.h", "base/timing.h", "base/types.h",
+    "proto/message.h", "proto/resource/internal.h", "proto/resource/kind.h", "proto/resource/table.h",
+    "store/database/sql.h", "tests/sim/disks.c", "tests/sim/faults.c", "tests/unit/node/test_started.c",
+    "tests/unit/volume/test_volume_nbd_client.c", "tests/unit/volume/test_volume_nbd_help.c",
     "tests/volume_sim/stories.c", "volume/core/core_disk.c", "volume/core/core_flush.c", "volume/core/core_guest.c",
-    "volume/core/core_scrub.c", "volume/replica/format.h",
+    "volume/core/core_scrub.c", "volume/engine/engine_internal.h", "volume/main.c", "volume/replica/format.h",
+    "volume/replica/pages.c",
 }
 
 ME = "tests/style.py"
@@ -256,6 +259,7 @@ class Tree:
 
 def blank_comments(text):
     token = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.DOTALL)
+    text = re.sub(r"(?<=[\da-fA-F])'(?=[\da-fA-F]{2})", "0", text)  # digit separators
 
     def blank(m):
         piece = m.group(0)
@@ -274,20 +278,13 @@ def is_include(text, at):
 # --- rules: each yields (path, line, what) -------------------------------------------------------------------------
 
 def rule_format(tree):
-    paths = {s.path for s in tree.c}
-    yield from unformatted(tree, CLANG_FORMAT, sorted(paths - OLD_FORMAT_FILES))
-    if shutil.which(OLD_CLANG_FORMAT):
-        yield from unformatted(tree, OLD_CLANG_FORMAT, sorted(paths & OLD_FORMAT_FILES))
-
-
-def unformatted(tree, formatter, paths):
-    if not paths or tree.run([formatter, "--dry-run", "-Werror", *paths]).returncode == 0:
-        return  # starting clang-format takes longer than formatting a file
-    for path in paths:
-        done = tree.run([formatter, "--dry-run", "-Werror", path])
-        if done.returncode != 0:
-            first = re.search(r":(\d+):\d+: error: (.*)", done.stderr)
-            yield path, int(first.group(1)) if first else 1, "is not formatted (%s -i %s)" % (formatter, path)
+    paths = [s.path for s in tree.c if s.path not in OLD_FORMAT_FILES]
+    done = tree.run([CLANG_FORMAT, "--dry-run", "-Werror", "--ferror-limit=1", *paths])
+    found = re.findall(r"^(\S+):(\d+):\d+: error: ", done.stderr, re.MULTILINE)
+    for path, line in found:
+        yield path, int(line), "is not formatted (%s -i %s)" % (CLANG_FORMAT, path)
+    if done.returncode != 0 and not found:
+        yield ".", 0, "%s has failed: %s" % (CLANG_FORMAT, done.stderr[:200])
 
 
 def circles(layers):
@@ -336,6 +333,17 @@ def include_is_wrong(path, name):
     return None
 
 
+def rule_levels(tree):
+    """Only the replay of old logs needs the levels that no peer has any more."""
+    for s in tree.c:
+        if not s.path.startswith(OLD_LEVELS_READERS):
+            for line, _ in s.find(r'^\s*#\s*include\s*"store/levels\.h"'):
+                yield s.path, line, "store/levels.h is only for store/: all other code runs at CLUSTER_LEVEL_LOWEST or above"
+        elif s.is_header and s.path in ("store/store.h", *UTILITY_HEADERS, *PUBLIC_HEADERS):
+            for line, _ in s.find(r'^\s*#\s*include\s*"store/levels\.h"'):
+                yield s.path, line, "a public header must not include store/levels.h"
+
+
 # Functions of mbedTLS that use only their arguments, and so need no TLS_CALL.
 STATELESS_TLS = (r"\w+_init|base64_decode|pk_get_bitlen|ssl_(check_pending|conf_\w+|config_defaults|get_\w+|set_bio|set_hostname)"
                  r"|x509_dn_gets|x509write_\w+_(free|set_\w+)")
@@ -367,7 +375,7 @@ def rule_sentence(tree):
 
 
 def rule_alone(tree):
-    flags = ["-x", "c", "-std=gnu11", "-D_GNU_SOURCE", "-DKEDGE_VERSION=\"\"", "-I.", "-fsyntax-only",
+    flags = ["-x", "c", "-std=gnu23", "-D_GNU_SOURCE", "-DKEDGE_VERSION=\"\"", "-I.", "-fsyntax-only",
              "-Werror=implicit-function-declaration", *pkg_config_flags()]
 
     def compiles(s):
@@ -391,15 +399,33 @@ def pkg_config_flags():
     return flags
 
 
+def plain_c(code):
+    """Without what misleads pmccabe: attributes, the words of C++, and conditions, of which it reads only one branch."""
+    code = re.sub(r"\[\[.*?\]\]|__attribute__\(\(packed\)\)|^#(?:if|el|endif).*", "", code, flags=re.MULTILINE)
+    return re.sub(r"\b(class|namespace|operator|template)\b", r"\1_", code)
+
+
+@functools.cache
 def functions(tree):
     """(path, line, name, lines, complexity) of every function outside the tests, from pmccabe."""
-    code = {s.path: s.code.split("\n") for s in tree.c if not s.is_test}
-    done = tree.run(["pmccabe", *code])
-    for line in done.stdout.splitlines():
-        m = re.match(r"(\d+)\s+\d+\s+\d+\s+(\d+)\s+(\d+)\s+(\S+)\(\d+\): (\S+)", line)
-        # pmccabe takes a declaration with an attribute for an old-style definition, which ends at the next struct.
-        if m and not re.match(r"[^{]*KEDGE_MUST_CHECK;", "".join(code[m.group(4)][int(m.group(2)) - 1:][:5])):
-            yield m.group(4), int(m.group(2)), m.group(5), int(m.group(3)), int(m.group(1))
+    sources = [s for s in tree.c if not s.is_test]
+    with tempfile.TemporaryDirectory(prefix="kedge-style-") as directory:
+        for number, s in enumerate(sources):
+            pathlib.Path(directory, str(number)).write_text(plain_c(s.code), "utf-8")
+        done = subprocess.run(["pmccabe", *map(str, range(len(sources)))], cwd=directory, capture_output=True, text=True,
+                              check=False)
+    rows = re.findall(r"^(\d+)\s+\d+\s+\d+\s+(\d+)\s+(\d+)\s+(\d+)\(\d+\): (\S+)", done.stdout, re.MULTILINE)
+    return [(sources[int(number)].path, int(line), name, int(lines), int(complexity))
+            for complexity, line, lines, number, name in rows]
+
+
+def rule_measured(tree):
+    """Only a function has braces alone on their lines, without indentation. pmccabe must find each where it ends."""
+    ends = {(path, line + lines - 1) for path, line, _, lines, _ in functions(tree)}
+    for s in tree.c:
+        for line, m in s.find(r"(?s)^\{$.*?^\}") if not s.is_test else ():
+            if (s.path, line + m.group(0).count("\n")) not in ends:
+                yield s.path, line, "pmccabe cannot measure this function: adapt plain_c() in %s" % ME
 
 
 def rule_length(tree):
@@ -570,9 +596,9 @@ def rule_guard(tree):
             yield s.path, 1, "something follows the include guard's #endif"
 
 
-RULES = [rule_format, rule_layer, rule_library, rule_sentence, rule_alone, rule_length, rule_complexity, rule_banned,
-         rule_copy, rule_message, rule_session, rule_response, rule_transient, *style_cli.RULES,
-         rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
+RULES = [rule_format, rule_layer, rule_levels, rule_library, rule_sentence, rule_alone, rule_measured, rule_length,
+         rule_complexity, rule_banned, rule_copy, rule_message, rule_session, rule_response, rule_transient,
+         *style_cli.RULES, rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
 
 # --- positive controls: a tree that no rule objects to, and single changes of it that one rule must catch ----------
 
@@ -602,6 +628,8 @@ def planted():
     yield rule_layer, "a header without its folder", {"net/x.c": HEAD + "#include \"clock.h\"\n"}
     yield rule_layer, "a folder that is in no layer", {"features/misc/x.c": function("misc_x", "")}
     yield rule_layer, "a new top-level directory", {"misc/x.sh": "true\n"}
+    yield rule_levels, "old levels in a feature", {"features/web/x.c": HEAD + '#include "store/levels.h"\n'}
+    yield rule_levels, "old levels in the public header", {"store/store.h": HEAD + '#include "store/levels.h"\n'}
     yield rule_library, "raft outside consensus", {"agent/x.c": HEAD + "#include <raft.h>\n"}
     yield rule_library, "mbedTLS without its lock", {"net/x.c": function("net_x", "\ta = mbedtls_pk_sign(a);\n")}
     yield rule_library, "libuv in a pure folder", {"agent/scheduler/x.c": HEAD + "#include <uv.h>\n"}
@@ -615,6 +643,10 @@ def planted():
         "base/x.c": HEAD + "\n".join("int base_%d(int a)\n{\n%s\treturn a;\n}\n" % (i, "\ta++;\n" * (80 if i < 3 else 0))
                                      for i in range(100))}
     yield rule_complexity, "a branchy function", {"base/x.c": function("base_x", "\tif (a)\n\t\ta--;\n" * 15)}
+    yield rule_complexity, "the same in C23", {"base/x.c": HEAD + (
+        "enum x : uint32_t { X };\n[[nodiscard]] int base_y(int);\n[[nodiscard]] int base_x(int a, void *)\n{\n"
+        "\ta = 1'000;\n%s\treturn a;\n}\n" % ("\tif (a)\n\t\ta--;\n" * 15))}
+    yield rule_measured, "a brace in a macro", {"base/x.c": function("base_x", "\tBEGIN\n\t}\n")}
     for call in ("sprintf(s, f)", "strcpy(s, f)", "strcat(s, f)", "strtok(s, f)", "atoi(s)", "alloca(8)", "rand()",
                  "time(NULL)", "gettimeofday(s, f)"):
         yield rule_banned, call, {"base/x.c": function("base_x", "\ta = %s;\n" % call)}

@@ -8,7 +8,7 @@ import sys
 
 import cache
 import discovery
-import first_release
+import previous_release
 from step import Step
 
 PACKAGE = "package"  # stands in for a preset
@@ -80,9 +80,7 @@ def basics(preset):
 def fixtures():
     return [setup("test-guest", "tests/guest/build.sh", "build/guest", "build/test-guest", needs=("guest",),
                   lane="build", cold_s=730),
-            *(setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, lane="build",
-                    cold_s=300)
-              for commit in first_release.RELEASES),
+            setup(previous_release.STEP, sys.executable, "tests/cluster/previous_release.py", lane="build", cold_s=300),
             setup("terraform-provider", "sh", "-c",  # 69: no Go, so the tests are skipped
                   "deploy/terraform/build.sh --kedge build/package/kedge --mirror build/terraform || [ $? = 69 ]",
                   needs=("build",), lane="build"),
@@ -178,9 +176,8 @@ def installations():
             on_host("systemd-response", "tests/installed/install_response.py"),
             on_host("systemd-browser", "tests/installed/install_browser.py", needs=("build",)),
             on_host("systemd-updates", "tests/installed/install_updates.py"),
-            *(on_host("systemd-upgrade-" + commit[:7], "tests/installed/install_upgrade.py", commit,
-                      needs=("build", "guest", "release-" + commit[:7]))
-              for commit in first_release.DIRECT if commit != first_release.COMMIT),  # which had no package
+            on_host("systemd-upgrade", "tests/installed/install_upgrade.py",
+                    needs=("build", "guest", previous_release.STEP)),
             on_host("imported-debian", "tests/cluster/imports/imported_debian.py",
                     needs=("build", "guest", "debian-image")),
             on_host("bench-service", "bench/service.py", "--rounds", "1", needs=("build", "guest", "debian-image"),

@@ -14,10 +14,10 @@ import unittest
 from unittest import mock
 
 import discovery
-import first_release
 import harness
 import main
 import plan
+import previous_release
 import processes
 import report
 import schedule
@@ -256,13 +256,11 @@ class Selection(Case):
         self.assertEqual(steps.keys() ^ plan.DEFAULT, {"build-release", "guest"}, "see tests/runner/default.txt")
         self.assertEqual(set(os.listdir("tests/features")) - {name.split("-")[0] for name in steps}, set())
 
-    def test_ci_contains_the_default_run_and_builds_two_releases(self):
+    def test_ci_contains_the_default_run_and_builds_one_release(self):
         steps = selected("--ci")
         self.assertEqual({*plan.DEFAULT, "lint", "style", "unit-asan", "systemd"} - steps.keys(), set())
         self.assertNotIn("test-guest", steps)
-        self.assertEqual({name for name in steps if name.startswith("release-")},
-                         {"release-" + commit[:7] for commit in (first_release.COMMIT, first_release.PREVIOUS)},
-                         "a class that needs another release must set slow = True")
+        self.assertEqual({name for name in steps if name.startswith("release-")}, {previous_release.STEP})
 
     def test_the_release_run_contains_ci_and_each_of_its_patterns(self):
         steps = selected("--release")
