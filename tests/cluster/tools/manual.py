@@ -20,12 +20,9 @@ class Page:
     def code_spans(self):
         return [" ".join(span.split()) for span in CODE_SPAN.findall(self.prose)]
 
-    def explicit_anchors(self) -> set[str]:
-        return set(re.findall(r'<a id="([^"]+)">', self.prose))
-
     def sections(self) -> Iterator[tuple[str, str, str]]:
         """(heading, its fragment as GitHub generates it, the prose up to the next heading)."""
-        found = self.explicit_anchors()
+        found: set[str] = set()
         parts = re.split(r"^#+ (.*)$", self.prose, flags=re.M)
         for heading, prose in zip(parts[1::2], parts[2::2]):
             anchor = base = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
@@ -37,7 +34,7 @@ class Page:
             yield heading, anchor, prose
 
     def anchors(self):
-        return self.explicit_anchors() | {anchor for _, anchor, _ in self.sections()}
+        return {anchor for _, anchor, _ in self.sections()}
 
     def links(self):
         """(path from the root, fragment) of each relative link."""
