@@ -58,7 +58,7 @@ TOOLS = [
          "int main(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n"),
     # The models keep small numbers in arrays of int8_t.
     Tool("clang-tidy for C++", ".cpp", True,
-         ["sh", "-c", '"$0" "$@" -- -std=c++17 -Wall -Wextra', CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
+         ["sh", "-c", '"$0" "$@" -- -std=c++23 -Wall -Wextra', CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
           "--checks=clang-diagnostic-*,-bugprone-signed-char-misuse", "--header-filter=[.]hpp$"],
          "int main()\n{\n\tint unused;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
