@@ -27,7 +27,7 @@ class Kedge:
         self.cluster = cluster
         self.cluster.apply(1, self.cluster.vm_yaml(VM, run=False))
         self.cert = self.cluster.root + "/bench.pem"
-        self.cluster.command(1, "cert", "issue", "bench", "--role", "operator", "-f", self.cert)
+        self.cluster.command(1, "cert", "issue", "bench", "--role", "operator", "--output", self.cert)
 
     def changes(self, clients, seconds):
         leader = self.cluster.node(self.cluster.leader())

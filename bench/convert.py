@@ -74,7 +74,7 @@ def main() -> int:
         build(large, args.size)
         build(small, args.size // 8)
         c.wait_for(c.has_room, 60, "the node reports its disk")
-        c.command(1, "cert", "issue", "bench", "--role", "admin", "-f", context)
+        c.command(1, "cert", "issue", "bench", "--role", "admin", "--output", context)
         local = ("--dir", c.node(1).dir)
         rounds = [(qemu_img(large), kedge_import(c, large, *local), kedge_import(c, large, "--context", context))
                   for _ in range(args.rounds)]

@@ -127,7 +127,7 @@ class Limits:
             time.sleep(2)  # for the checksum, and to free the image
 
         cert = self.c.root + "/bench.pem"
-        self.c.command(1, "cert", "issue", "bench", "--role", "operator", "-f", cert)
+        self.c.command(1, "cert", "issue", "bench", "--role", "operator", "--output", cert)
         self.apply(vm(0))
         self.pad(mib)
         earlier = set(pathlib.Path(self.c.root).glob("*/" + SNAPSHOTS))

@@ -150,7 +150,7 @@ static int no_command(const struct args *args, const struct line *line)
 static const struct command *parse(int argc, char **argv, struct args *args, struct line *line)
 {
 	*args = (struct args){.argv = args->argv};
-	*line = (struct line){.command = line->command};
+	*line = (struct line){0};
 	options_parse(argc, argv, args, line);
 	if (args->n_words > 0 && strcmp(args->words[0], "help") == 0) {
 		drop_words(args, 1);
@@ -194,9 +194,6 @@ int main(int argc, char **argv)
 	c = parse(argc - 1, argv + 1, &args, &line);
 	if (!c)
 		return no_command(&args, &line);
-	line.command = c;
-	if (aliases_has_former_option(c)) /* they are known only with the command */
-		(void)parse(argc - 1, argv + 1, &args, &line);
 	rc = parse_fields(c, &args, &line, &e);
 	if (rc == 0)
 		rc = check(c, &args, &line, &e);

@@ -48,24 +48,6 @@ static const struct {
 	{"node uncordon", "use kedge node undrain NODE"},
 };
 
-const struct former_name former_names[] = {
-	{"site power-status", "site status", NULL},
-	{"volume wait-sync", "volume resync", NULL},
-	{"volume abandon-restore", "volume unlock", NULL},
-	{"backup fetch", "-f", "--output"},
-	{"cert issue", "-f", "--output"},
-	{"encryption enable", "-f", "--output"},
-	{"encryption recovery-key", "-f", "--output"},
-	{"vm screenshot", "-f", "--output"},
-	{"export", "--to", "--output"},
-	{"import", "--to", "--output"},
-	{"support-bundle", "--to", "--output"},
-	{"node update", "--to", "--to-version"},
-	{"availability", "--target", "--availability-target"},
-	{"usage", "--target", "--availability-target"},
-	{0},
-};
-
 static bool is(const char *a, const char *b)
 {
 	return strcmp(a, b) == 0;
@@ -141,40 +123,12 @@ static void resolve_verb(struct args *args, const char *noun, const char *verb)
 		set_words(args, verb, noun);
 }
 
-/* Replaces the second word of a renamed command. */
-static void resolve_former_command(struct args *args)
-{
-	char typed[WORDS_BYTES];
-
-	(void)snprintf(typed, sizeof typed, "%.30s %.30s", args->words[0], args->words[1]);
-	for (const struct former_name *f = former_names; f->command; f++)
-		if (!f->option && is(f->former, typed))
-			args->words[1] = strchr(f->command, ' ') + 1;
-}
-
-bool aliases_has_former_option(const struct command *c)
-{
-	for (const struct former_name *f = former_names; f->command; f++)
-		if (f->option && is(f->command, c->words))
-			return true;
-	return false;
-}
-
-const char *aliases_present_option(const struct command *c, const char *name)
-{
-	for (const struct former_name *f = former_names; f->command; f++)
-		if (f->option && is(f->command, c->words) && is(f->former, name))
-			return f->option;
-	return name;
-}
-
 void aliases_resolve(struct args *args)
 {
 	if (args->n_words > 0 && is(args->words[0], "ls"))
 		args->words[0] = "list";
 	if (args->n_words < 2)
 		return;
-	resolve_former_command(args);
 	if (is(args->words[0], "list") && is_noun(singular(args->words[1])))
 		set_words(args, singular(args->words[1]), "ls");
 	else if ((is(args->words[0], "get") || is(args->words[0], "events") || is(args->words[0], "wait")) &&

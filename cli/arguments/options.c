@@ -2,7 +2,6 @@
  * The options of the core and of the features, and their parser. */
 #include "cli/arguments/options.h"
 
-#include "cli/arguments/aliases.h"
 #include "cli/feature.h"
 
 #include <string.h>
@@ -231,8 +230,6 @@ static void take_option(int argc, char **argv, int *at, struct args *args, struc
 	size_t i = find_option(argv[*at]);
 	const char *attached = strchr(argv[*at], '='), *value = attached ? attached + 1 : NULL;
 
-	if (i < n_options && line->command)
-		i = find_option(aliases_present_option(line->command, options[i].name));
 	if (i == n_options || (attached && options[i].type == OPTION_FLAG)) {
 		line->unknown = line->unknown ? line->unknown : argv[*at];
 		return;

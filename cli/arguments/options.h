@@ -7,7 +7,6 @@
 
 /* A command line as it was typed: options may stand before, between and behind the words. */
 struct line {
-	const struct command *command; /* if the caller sets it, the former names of its options are accepted */
 	bool help, json_errors;
 	const char *unknown;  /* an option that no command knows */
 	const char *no_value; /* one that stands last and needs a value */

@@ -54,21 +54,6 @@ static void print_command(const struct command *c)
 	print_lines(c->help);
 }
 
-static void print_former_names(void)
-{
-	struct buf rows = {0};
-
-	for (const struct former_name *f = former_names; f->command; f++)
-		if (f->option)
-			buf_printf(&rows, "  kedge %s %s is now %s\n", f->command, f->former, f->option);
-		else
-			buf_printf(&rows, "  kedge %s is now kedge %s\n", f->former, f->command);
-	buf_append(&rows, "", 1);
-	(void)printf(".SH \"FORMER NAMES\"\nThese still work.\n");
-	print_lines((const char *)rows.data);
-	buf_free(&rows);
-}
-
 int command_manual(const struct args *args, struct err *e)
 {
 	struct buf codes = {0};
@@ -91,7 +76,6 @@ int command_manual(const struct args *args, struct err *e)
 	print_lines(help_options);
 	(void)printf(".PP\n");
 	print_lines(help_conventions);
-	print_former_names();
 	(void)printf(".SH \"EXIT STATUS\"\n");
 	print_lines((const char *)codes.data);
 	buf_free(&codes);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generates docs/reference/cli.md from the command table. */
-#include "cli/arguments/aliases.h"
 #include "cli/command.h"
 
 #include <ctype.h>
@@ -102,30 +101,12 @@ static void print_index_row(const struct command *first)
 static void print_index(void)
 {
 	(void)printf(
-		"\n## Index\n\nSee also the [global options](#global-options), the [exit codes](#exit-codes) and the "
-		"[former names](#former-names).\n");
+		"\n## Index\n\nSee also the [global options](#global-options) and the [exit codes](#exit-codes).\n");
 	for (size_t s = 0; help_section_title(s); s++) {
 		(void)printf("\n**%s**\n\n", help_section_title(s));
 		for (size_t i = 0; i < n_commands; i++)
 			if (help_section_of(&commands[i]) == s)
 				print_index_row(&commands[i]);
-	}
-}
-
-/* A renamed command keeps its anchor. */
-static void print_former_names(void)
-{
-	(void)printf("\n## Former names\n\nThese still work.\n\n| Former | Now |\n|---|---|\n");
-	for (const struct former_name *f = former_names; f->command; f++) {
-		if (f->option) {
-			(void)printf("| `kedge %s` with `%s` | `%s` |\n", f->command, f->former, f->option);
-			continue;
-		}
-		(void)printf("| <a id=\"");
-		print_anchor(f->former);
-		(void)printf("\"></a>`kedge %s` | ", f->former);
-		print_link(f->command, f->command);
-		(void)printf(" |\n");
 	}
 }
 
@@ -149,5 +130,4 @@ void markdown_print(void)
 #define X(name, code, symbol, exit_code, text) (void)printf("| %d | `%s` | %s |\n", exit_code, symbol, text);
 	PROTO_ERRORS(X)
 #undef X
-	print_former_names();
 }

@@ -95,7 +95,7 @@ class Hosts(harness.Cluster):
 
     def power(self, i=None, *args):
         """The current or last operation."""
-        return self.kedge(i, "site", "status", *args)["power"]
+        return self.kedge(i, "site", "power-status", *args)["power"]
 
     def events(self):
         return self.kedge(None, "events", "--limit", "1000")["events"]

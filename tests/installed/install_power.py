@@ -34,7 +34,7 @@ def reboot_all(lab: Lab, *_: str) -> None:
         return len(rebooted) == len(machines)
 
     wait_for(all_have_rebooted, 300, "all machines reboot")
-    assert "reboot complete" in machines[0].sh("kedge site status --wait")
+    assert "reboot complete" in machines[0].sh("kedge site power-status --wait")
     assert sorted(rebooted) == [m.name for m in machines], rebooted
     said = len(lab.said())
     wait_for(lambda: len(lab.said()) > said + 100, 30, "the guest goes on")
@@ -52,7 +52,7 @@ def shut_down_site(lab: Lab, *_: str) -> None:
     assert (lab.boots(), lab.said().count("powering off")) == (boots, ends + 1)
     lab.each(Machine.boot)
     wait_for(lambda: lab.boots() > boots and is_whole(n1), 120, "the guest runs again")
-    assert "site shutdown ended" in n1.sh("kedge site status")
+    assert "site shutdown ended" in n1.sh("kedge site power-status")
 
 
 def watchdog_unit(lab: Lab, *_: str) -> None:

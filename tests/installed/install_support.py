@@ -4,7 +4,7 @@
 
 def support_bundle(lab, *_):
     n1 = lab.machines[1]
-    n1.sh("kedge support-bundle --to /root/bundle.tar.gz")
+    n1.sh("kedge support-bundle --output /root/bundle.tar.gz")
     assert " kedged[" in n1.sh("tar -xOf /root/bundle.tar.gz --wildcards '*/node/journal.txt'")
     assert "kedge-vol.service" in n1.sh("tar -xOf /root/bundle.tar.gz --wildcards '*/node/units.txt'")
     assert "kedge.pause" not in n1.sh("tar -xOf /root/bundle.tar.gz"), "it has the guest's kernel command line"

@@ -112,7 +112,7 @@ def update(site: Site) -> None:
 def broken_package(site: Site) -> None:
     """It reaches one machine. Kedge stays at the specified version, although there is a newer one."""
     site.publish(3, "false", kedge=True)
-    site.start("--to %s+2" % site.version)
+    site.start("--to-version %s+2" % site.version)
     assert "error processing package libdemo" in site.outcome()
     assert site.installed("libdemo") == ["iF 3", "ii 2", "ii 2"]
     assert site.installed("kedge") == ["ii %s+2" % site.version] * 3

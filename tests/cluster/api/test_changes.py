@@ -228,7 +228,7 @@ class Changes(harness.ClusterCase):
         self.apply({"kind": "project", "name": "own"}, vm("mine", run=False, project="own", labels=labels),
                    vm("theirs", run=False, labels=labels),
                    {**policy("shown", "audit", field="spec.vcpus", equals=2), "exemptions": [exemption]})
-        self.c.command(1, "cert", "issue", "m", "--role", "viewer", "--project", "own", "-f", context)
+        self.c.command(1, "cert", "issue", "m", "--role", "viewer", "--project", "own", "--output", context)
         for words, expected in ((("compliance", "report"), "mine"), (("get", "policy"), "shown")):
             output = self.c.command(1, *words, "--json", "--context", context).stdout
             self.assertIn(expected, output)

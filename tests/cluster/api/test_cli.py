@@ -78,19 +78,17 @@ class Offline(Case):
         links = re.findall(r"\]\(#(kedge-.*?)\)", page.split("## Global options")[0])
         self.assertCountEqual(links, [words.replace(" ", "-") for words in re.findall(r"^### (.*)", page, re.M)])
 
-    def test_former_names_work_but_are_not_shown(self):
-        for former, now in (("site status", "site power-status"), ("volume resync", "volume wait-sync"),
-                            ("volume unlock", "volume abandon-restore")):
-            self.assertIn("usage: kedge %s " % now, self.kedge(*former.split(), "--help"))
-            self.assertNotIn(former, self.kedge("help", "--all"))
-        options = re.findall(r"^\| `kedge (.*)` with `(.*)` \| `(.*)` \|", self.kedge("manual", "markdown"), re.M)
-        self.assertEqual(len(options), 11)
-        for command, former, now in options:
-            text = self.kedge(*command.split(), former, "x", now + "=y", "--help")
-            self.assertIn(now + " ", text)
-            self.assertNotRegex(text, r"(?<![\w-])%s " % former)
-        for option in "--output", "--to":
-            self.assertIn("/ already exists", self.kedge(option, "/", "support-bundle", code=4))
+    def test_unknown_names_run_and_suggest_nothing(self):
+        for line in "site status", "volume resync a", "volume unlock a":
+            self.assertRegex(self.kedge(*line.split(), code=INVALID), r"unknown command .* \(see kedge \w+ --help")
+        for option, commands in (
+                ("-f", ("backup fetch", "cert issue", "encryption enable", "encryption recovery-key", "vm screenshot")),
+                ("--to", ("export", "import", "support-bundle", "node update")),
+                ("--target", ("availability", "usage"))):
+            for command in commands:
+                said = self.kedge(*command.split(), option, "x", code=INVALID)
+                self.assertIn(f"unknown option '{option}' (see", said)
+        self.assertIn("/ already exists", self.kedge("--output", "/", "support-bundle", code=4))
         for line in "apply --output x", "vm move a --output n1", "export a -f x.ova", "backup ls --to x":
             self.assertIn("unknown option", self.kedge(*line.split(), code=INVALID))
 

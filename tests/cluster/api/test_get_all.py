@@ -28,7 +28,7 @@ class Successor(harness.ClusterCase):
         path.write_text(text, "utf-8")
         self.assertEqual(c.command(1, "diff", "-f", str(path)).returncode, 0)
 
-        c.command(1, "cert", "issue", "vera", "--role", "viewer", "-f", c.root + "/vera.kedge")
+        c.command(1, "cert", "issue", "vera", "--role", "viewer", "--output", c.root + "/vera.kedge")
         done = c.command(1, "get", "all", "--context", c.root + "/vera.kedge")
         self.assertIn("name: till", done.stdout)
         self.assertNotIn("name: hook", done.stdout)

@@ -20,7 +20,7 @@ WAITING = ("--wait", "--no-wait", "--detach")
 COMMON = ("dir", "context", "timeout", "project", "site")
 # What these commands require besides their names.
 REQUIRED = {"vm exec": "-- true", "volume export": "--node n1", "volume abandon-restore": "--accept-data-loss",
-            "volume force": "--node n1 --accept-data-loss", "image capture": "--vm nosuch", "export": "--to x.ova",
+            "volume force": "--node n1 --accept-data-loss", "image capture": "--vm nosuch", "export": "--output x.ova",
             "backup export": "--node n1", "snapshot adopt": "--accept-data-loss", "cert pin": "-f n1/pki/node.crt",
             "stack restore": "--target nosuch"}
 

@@ -37,7 +37,7 @@ class Rights(harness.ClusterCase):
     def issue(self, name, *args):
         path = os.path.join(self.c.root, name + ".kedge")
         if not os.path.exists(path):
-            self.c.command(1, "cert", "issue", name, "-f", path, *args)
+            self.c.command(1, "cert", "issue", name, "--output", path, *args)
         return path
 
     def client(self, cert):
@@ -114,7 +114,7 @@ class Rights(harness.ClusterCase):
         done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=20)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn('"n1"', done.stdout)
-        done = self.c.command(1, "cert", "issue", "laptop", "-f", path, check=False)
+        done = self.c.command(1, "cert", "issue", "laptop", "--output", path, check=False)
         self.assertIn("already exists", done.stderr)
 
     def test_files_are_closed(self):

@@ -23,7 +23,7 @@ class Refusals(unittest.TestCase):
             c.command(1, "project", "create", project)
         for name, *role in (("viewer", "viewer"), ("operator", "operator"), ("shop", "operator", "--project", "shop"),
                             ("guest", "viewer", "--project", "shop"), ("lab", "operator", "--project", "lab")):
-            c.command(1, "cert", "issue", name, "--role", *role, "-f", "%s/%s" % (c.root, name))
+            c.command(1, "cert", "issue", name, "--role", *role, "--output", "%s/%s" % (c.root, name))
         c.apply(1, stand_ins.text_of(stand_ins.vm("web", run=False, disks=[])))
 
     def run_as(self, user: str, line: str) -> subprocess.CompletedProcess[str]:

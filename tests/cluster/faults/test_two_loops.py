@@ -98,7 +98,7 @@ class Stalls(harness.ClusterCase):
 
     def test_a_certificate_revoked_during_a_stall_is_refused(self):
         c, path = self.c, self.c.root + "/eve.pem"
-        c.command(self.leader, "cert", "issue", "eve", "--role", "admin", "-f", path)
+        c.command(self.leader, "cert", "issue", "eve", "--role", "admin", "--output", path)
         client = self.enterContext(contextlib.closing(rpc.Client(c.node(self.follower).listen, path)))
         client.call("status")
         params = {"session": 7, "num": 1, "documents": [{"kind": "secret", "name": "revoked", "value": "v"}]}

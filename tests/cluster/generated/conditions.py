@@ -125,7 +125,7 @@ class ProjectAdmin(Condition, name="tenant"):
 
     def begin(self, cells):
         path = self.site.c.root + "/tenant.kedge"
-        self.site.c.command(1, "cert", "issue", "tenant", "--role", "admin", "--project", PROJECT, "-f", path)
+        self.site.c.command(1, "cert", "issue", "tenant", "--role", "admin", "--project", PROJECT, "--output", path)
         for v in cells:
             v.options = ["--context", path]
 

@@ -433,7 +433,7 @@ def encrypt(v):
 @row("disk.open disk.status disk.io disk.close")
 def export_to_file(v):
     path = v.fill("{root}/{vm}.vhd")
-    v.do(f"export {v.vm} --disk root --to {path}" + " --decrypt" * v.volume("{vm}.root")["encrypted"])
+    v.do(f"export {v.vm} --disk root --output {path}" + " --decrypt" * v.volume("{vm}.root")["encrypted"])
     assert CONTENT in pathlib.Path(path).read_bytes()
 
 
@@ -481,7 +481,7 @@ def back_up_site(v):
 def grant_access(v):
     v.do("user token {new} --role viewer")
     v.do("token")
-    v.do("cert issue {new} --role viewer -f {root}/{new}.kedge")
+    v.do("cert issue {new} --role viewer --output {root}/{new}.kedge")
     v.kedge("vm ls --context {root}/{new}.kedge")
     v.do("cert revoke --name {new}")
     v.expect("it is refused", lambda: v.c.command(1, "vm", "ls", "--context", v.fill("{root}/{new}.kedge"),

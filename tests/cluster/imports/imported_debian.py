@@ -44,7 +44,7 @@ class ImportedDebian(harness.ClusterCase):
         c.command(1, "image", "add", "debian", str(make_disk(work)), timeout=600)
         c.apply(1, "{kind: vm, name: old, run: false, memory: 768MiB, firmware: uefi, secure-boot: true, networks: [],"
                    " disks: [{name: root, size: 4GiB, image: debian}]}")
-        c.wait_for(lambda: c.command(1, "export", "old", "--to", str(work / "old.ova"), timeout=900,
+        c.wait_for(lambda: c.command(1, "export", "old", "--output", str(work / "old.ova"), timeout=900,
                                      check=False).returncode == 0, 300, "the filled disk is exported", poll=2)
         c.command(1, "import", str(work / "old.ova"), "--name", "new", "--yes", timeout=900)
         c.command(1, "vm", "set", "new", "devices=virtio", "run=true")  # the cloud kernel has no SATA driver

@@ -167,7 +167,7 @@ class Appliance(harness.ClusterCase):
 
     def test_refusals(self):
         c, context = self.c, self.c.root + "/operator"
-        c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context)
+        c.command(1, "cert", "issue", "otto", "--role", "operator", "--output", context)
 
         def error(fields, *args):
             return c.apply(1, "{kind: vm, name: wall, memory: 64MiB, run: false, %s}" % fields, False, *args).stderr

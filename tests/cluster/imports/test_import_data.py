@@ -37,7 +37,7 @@ class Files(test_import.Case):
         return name
 
     def converted(self, *words):
-        self.kedge("import", *words, "--to", ".", "--name", "out")
+        self.kedge("import", *words, "--output", ".", "--name", "out")
         found = [appliances.to_raw(path, "qcow2") for path in sorted(self.dir.glob("out.*.qcow2"))]
         for path in [*self.dir.glob("out.*"), self.dir / "vms.yaml"]:
             path.unlink()
@@ -51,9 +51,9 @@ class Files(test_import.Case):
         for expected, *words in (("add disk1=PATH", "disk0=a/x"), ("two disks are named x; add disk0=PATH", "a/x"),
                                  ("two disks are named x; add disk1=PATH", "disk0=a/x", "b/x"),
                                  ("disk0 and disk1 would get the same data", "disk0=a/x", "disk1=a/link")):
-            self.refused(expected, "import", "100.conf", *words, "--to", ".")
+            self.refused(expected, "import", "100.conf", *words, "--output", ".")
         self.assertTrue(self.converted("100.conf", "disk0=a/x", "disk1=b/x") == [content(1), content(2)])
-        self.refused("same data", "import", self.write("a.ovf", ovf("a", ["a/x", "a/x"])), "--to", ".")
+        self.refused("same data", "import", self.write("a.ovf", ovf("a", ["a/x", "a/x"])), "--output", ".")
         for name in ("one.vmdk", "two.vmdk"):
             self.write(name, appliances.descriptor('RW 8192 FLAT "a/x" 0'))
         self.refused("same data", "import", "one.vmdk", "two.vmdk", "--dry-run")
@@ -90,14 +90,14 @@ class Files(test_import.Case):
                 ("has 4MiB, but 32MiB", self.write("1.conf", conf("a:x.qcow2,size=32M"))),
                 ("has 8MiB, but 4MiB", self.write("2.conf", conf("a:y,size=4M")), self.write("y", content(1) * 2)),
                 ("has 8MiB, but 4MiB", self.write("a.ovf", ovf("a", ["y"])))):
-            self.refused(expected, "import", *words, "--to", ".")
+            self.refused(expected, "import", *words, "--output", ".")
         self.assertTrue(self.converted("a.xml", "disk0=qcow2:x.qcow2") == [content(1)])
         self.assertTrue(self.converted("a.xml", "disk0=raw:x.qcow2")[0].startswith(image))
 
     def test_an_image_may_exceed_the_capacity_in_its_ovf(self):
         """Some exporters write the size of the file there."""
         self.image("a.vmdk", content(1) * 4, "vmdk", test_import.STREAM)
-        done = self.run_kedge("import", self.write("a.ovf", ovf("a", ["a.vmdk"])), "--to", ".")
+        done = self.run_kedge("import", self.write("a.ovf", ovf("a", ["a.vmdk"])), "--output", ".")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("a.vmdk has 16MiB, but 4MiB in the descriptor", done.stderr)
         self.assertTrue(appliances.to_raw(self.dir / "a.disk0.qcow2", "qcow2") == content(1) * 4)
@@ -108,7 +108,7 @@ class Files(test_import.Case):
         self.write("a.mf", "".join(f"SHA256({name})= {hashlib.sha256(content(1)).hexdigest()}\n" for name in "xy"))
         self.assertTrue(self.converted("a.ovf", "disk1=none", "disk2=none") == [content(1)])
         self.write("x", content(2))
-        self.refused("x: checksum mismatch", "import", "a.ovf", "disk1=none", "disk2=none", "--to", ".")
+        self.refused("x: checksum mismatch", "import", "a.ovf", "disk1=none", "disk2=none", "--output", ".")
 
 
 class Source(NamedTuple):

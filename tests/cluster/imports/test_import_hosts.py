@@ -102,7 +102,7 @@ class Definitions(test_import.Case):
 
     def test_networks_are_merged_only_on_request(self):
         self.write("a.vma", vma(CONF, {"scsi0": content(1)}))
-        self.refused("different networks, 'vmbr0' and 'vmbr1.20'.*--network", "import", "a.vma", "--to", ".")
+        self.refused("different networks, 'vmbr0' and 'vmbr1.20'.*--network", "import", "a.vma", "--output", ".")
         self.assertIn("both become lan; the import refuses", self.plan("100.conf", CONF)[2])
         for option, expected in (("a", ["a", "a"]), ("a,b", ["a", "b"]), ("vmbr1.20=a,vmbr0=b", ["b", "a"])):
             vm, _, changed = self.plan("100.conf", CONF, "--network", option)
@@ -117,7 +117,7 @@ class Definitions(test_import.Case):
         vm, left_out, _ = self.plan("a.ovf", text, "disk0=none", "--pool", "disk2=hdd,ssd")
         self.assertEqual([(d["name"], d["pool"]) for d in vm["disks"]], [("disk1", "ssd"), ("disk2", "hdd")])
         self.assertIn("disk0 (absent.vmdk), as requested", left_out)
-        self.kedge("import", "a.ovf", "a.disk0=none", "--to", ".")
+        self.kedge("import", "a.ovf", "a.disk0=none", "--output", ".")
         self.write("vm-100-disk-0", content(1))
         self.assertEqual(self.plan("100.conf", CONF, "disk0=none")[0]["disks"], [{"name": "disk1", "size": "4MiB"}])
         self.assertEqual(self.plan("a.raw", content(1), self.write("b.vmdk", "damaged"), "disk1=none")[0]["disks"],
@@ -183,7 +183,7 @@ class Volumes(test_import.WithCluster):
         rows = [row for row in self.c.kedge(1, "volume", "ls")["volumes"] if row["vm"] == "picked"]
         self.assertEqual(sorted((row["name"], row["pool"], row["primary"]) for row in rows),
                          [("picked.disk0", "default", "n2"), ("picked.disk2", "hdd", "n2")])
-        self.kedge("export", "picked", "--disk", "disk2", "--to", "a.qcow2")
+        self.kedge("export", "picked", "--disk", "disk2", "--output", "a.qcow2")
         self.assert_same(appliances.to_raw(self.dir / "a.qcow2", "qcow2"), content(2), "disk2")
 
     def test_libvirt_with_one_replica(self):
@@ -212,7 +212,7 @@ class Volumes(test_import.WithCluster):
             self.assertNotIn(name + ".disk2", self.names("volume"))
         self.refused("clusters are missing", "import", self.write("a.vma", archive[:archive.rindex(b"VMAE")]),
                      "--name", "cut", "--network", "none", "--yes")
-        self.kedge("import", "a.vma.zst", "--to", ".", "--network", "lan")
+        self.kedge("import", "a.vma.zst", "--output", ".", "--network", "lan")
         self.assert_same(appliances.to_raw(self.dir / "shop.disk1.qcow2", "qcow2"), drives["scsi0"], "shop.disk1")
 
     def test_hyperv_export_and_bare_disks(self):

@@ -79,7 +79,8 @@ class Small(Case):
             f.truncate((1 << 30) + 512)
         host.create([make_disk(host.root), data])
         self.move(host)
-        self.c.command(1, "export", self.name, "--disk", "disk1", "--to", str(host.root / "copy.qcow2"), timeout=300)
+        self.c.command(1, "export", self.name, "--disk", "disk1", "--output", str(host.root / "copy.qcow2"),
+                       timeout=300)
         run("qemu-img", "compare", "-U", data, host.root / "copy.qcow2")
         used = subprocess.check_output(["du", "-sm", self.c.node(1).dir + "/volumes"]).split()[0]
         self.assertLess(int(used), 40, "it is thin")

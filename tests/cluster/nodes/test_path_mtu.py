@@ -24,7 +24,7 @@ class PathMtu(harness.ClusterCase):
             harness.ip("-n", node.namespace, "link", "set", "eth0", "gso_max_segs", "1")
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
         cls.context = c.root + "/admin.kedge"
-        c.command(1, "cert", "issue", "admin", "--role", "admin", "-f", cls.context)
+        c.command(1, "cert", "issue", "admin", "--role", "admin", "--output", cls.context)
         c.apply(1, "kind: volume\nname: data\nsize: 8MiB\nreplicas: 3\n")
         harness.ip("-n", c.hub, "addr", "add", c.node(1).host.rsplit(".", 1)[0] + ".254/24", "dev", "br0")
         harness.ip("-n", c.hub, "link", "set", "br0", "gso_max_segs", "1")

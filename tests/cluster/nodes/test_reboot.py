@@ -53,10 +53,10 @@ class Reboot(harness.ClusterCase):
             c.power_on(first)
             c.wait_for(lambda: "volume data is not in sync on n%d" % first in c.power()["text"], 60, "it waits")
             c.wait_for(lambda: exported(c, first)["kedge_rolling_reboot"] == 1, 30, "the metrics show it")
-            c.wait_for(lambda: c.command(first, "site", "status", "--wait", "--timeout", "2s", check=False)
+            c.wait_for(lambda: c.command(first, "site", "power-status", "--wait", "--timeout", "2s", check=False)
                        .stderr.startswith("rebooting n%d: " % first), 30, "the command shows the progress")
             self.assertEqual(c.requests, [(first, "reboot")])
-        done = c.wait_for(lambda: c.command(1, "site", "status", "--wait", timeout=900), 60, "it ends")
+        done = c.wait_for(lambda: c.command(1, "site", "power-status", "--wait", timeout=900), 60, "it ends")
         self.assertIn("reboot complete", done.stdout)
         self.assertEqual((sorted(c.requests), others_off), ([(i, "reboot") for i in ALL], []))
         c.wait_formed()  # no node is left drained
@@ -72,7 +72,7 @@ class Reboot(harness.ClusterCase):
                       power["text"])
         self.assertEqual(c.requests, [(c.node(power["node"]).number, "reboot")])
         alive = c.node(power["pending"][0])
-        self.assertEqual(c.command(alive.number, "site", "status", "--wait", check=False).returncode, 1)
+        self.assertEqual(c.command(alive.number, "site", "power-status", "--wait", check=False).returncode, 1)
         self.assertIn("reboot-failed", c.alerts())
 
         def refusal():

@@ -68,7 +68,8 @@ class Ansible(Case):
         super().setUpClass()
         cls.install()
         c = cls.cluster
-        c.kedge(1, "cert", "issue", "laptop", "--role", "operator", "-f", cls.folder + "/laptop.kedge", json=False)
+        c.kedge(1, "cert", "issue", "laptop", "--role", "operator", "--output", cls.folder + "/laptop.kedge",
+                json=False)
         c.wait_for(c.has_room, 30, "the nodes can take disks")
 
     def test_a_resource_comes_changes_and_goes(self):
@@ -211,7 +212,8 @@ class Everyday(Case):
         cls.site.command(1, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(hub, "shop"), timeout=90)
         fleets.token(hub, "shop-to-come")
         for name, cluster in (("hub", hub), ("again", hub), ("shop", cls.site)):
-            cluster.command(1, "cert", "issue", name, "--role", "viewer", "-f", "%s/%s.kedge" % (cls.folder, name))
+            cluster.command(1, "cert", "issue", name, "--role", "viewer", "--output", "%s/%s.kedge" % (cls.folder,
+                                                                                                       name))
         hub.wait_for(lambda: hub.kedge(1, "status", "--site", "shop"), 60, "the site is online")
 
     def task(self, definition, **params):

@@ -321,7 +321,7 @@ class Seeded(harness.ClusterCase):
                                    self.objects("secret"), self.objects("source")]))
         self.search("events", str(self.call("events", limit=1000)))
         self.search("audit", self.c.command(None, "audit", "ls", "--limit", "1000").stdout)
-        self.c.command(None, "support-bundle", "--to", self.c.root + "/bundle.tar.gz")
+        self.c.command(None, "support-bundle", "--output", self.c.root + "/bundle.tar.gz")
         with tarfile.open(self.c.root + "/bundle.tar.gz") as bundle:
             for member in filter(tarfile.TarInfo.isfile, bundle):
                 self.search("support bundle", bundle.extractfile(member).read().decode(errors="replace"))

@@ -325,7 +325,7 @@ class Resources(tofu.Case):
             self.assertIn(error, self.tf.apply(status=1))
         self.tf.env = {**good, "KEDGE_PROJECT": "shop"}
         self.tf.apply()
-        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "--project", "shop", "-f",
+        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "--project", "shop", "--output",
                        str(self.tf.dir / "otto.kedge"))
         self.tf.env = {**good, "KEDGE_TOKEN": ""}
         self.tf.write("provider.tf", 'provider "kedge" {\n client_certificate = file("otto.kedge")\n'
@@ -336,7 +336,7 @@ class Resources(tofu.Case):
         self.assertEqual(self.get("vm", "by-certificate")["project"], "shop")
         self.put({"kind": "project", "name": "other"})
         (self.tf.dir / "otto.kedge").unlink()
-        self.c.command(1, "cert", "issue", "olga", "--role", "operator", "--project", "other", "-f",
+        self.c.command(1, "cert", "issue", "olga", "--role", "operator", "--project", "other", "--output",
                        str(self.tf.dir / "otto.kedge"))
         self.assertIn("no role in the project 'shop'", self.tf.apply(status=1))
         self.assertEqual([len(r["instances"]) for r in self.tf.state()["resources"]], [1, 1])

@@ -100,7 +100,7 @@ class Migration(Case):
         self.assert_refused(guest.command("--to", "n%d" % self.source), CONFLICT, "already")
         self.assert_refused(guest.command("--cancel"), CONFLICT, guest.name)
         viewer = os.path.join(c.root, "viewer.kedge")
-        c.command(1, "cert", "issue", "vera", "-f", viewer, "--role", "viewer")
+        c.command(1, "cert", "issue", "vera", "--output", viewer, "--role", "viewer")
         self.assert_refused(guest.command("--to", to, "--context", viewer), DENIED, "role")
         self.assertEqual(self.migration(), before)
         guest.check_undisturbed(self.source)

@@ -28,7 +28,7 @@ class Case(harness.ClusterCase):
         """It is stopped, and will start on the first of @nodes."""
         disk = f"disks: [{{name: root, size: 4MiB, replicas: {len(nodes.split())}, nodes: [{nodes}]}}]\n"
         self.c.apply(1, self.c.vm_yaml(vm, run=False, memory="32MiB", extra=disk + extra), True, "--wait")
-        self.c.command(1, "volume", "resync", vm + ".root")
+        self.c.command(1, "volume", "wait-sync", vm + ".root")
         self.addCleanup(self.c.delete, vm)
 
     def libvirt_log(self, vm, i):

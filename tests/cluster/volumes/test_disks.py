@@ -545,7 +545,7 @@ class Growth(DiskCase):
         self.check("wide", to)
         self.c.apply(to, self.c.vm_yaml("wide", extra=disk_yaml(size="200MiB"))) # one replica is away
         self.c.wait_for(lambda: 200 << 20 in self.said("wide", "grown", to), 60, "it grows without it")
-        done = self.c.command(to, "volume", "resync", "wide.root", "--timeout", "1s", check=False)
+        done = self.c.command(to, "volume", "wait-sync", "wide.root", "--timeout", "1s", check=False)
         self.assertEqual(done.returncode, 15, "it waits no longer than it was told to: " + done.stderr)
         self.c.start(owner)
         self.c.wait_formed()

@@ -86,7 +86,7 @@ class AuditCase(harness.ClusterCase):
     def client(self, role="admin", i=1):
         path = os.path.join(self.c.root, role + ".kedge")
         if not os.path.exists(path):
-            self.c.command(1, "cert", "issue", "the-" + role, "--role", role, "-f", path)
+            self.c.command(1, "cert", "issue", "the-" + role, "--role", role, "--output", path)
         client = rpc.Client(self.c.node(i).listen, path, timeout=WAIT_S)
         self.addCleanup(client.close)
         return client

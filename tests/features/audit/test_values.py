@@ -112,7 +112,7 @@ class Credentials(test_audit.AuditCase):
         entry = c.node(3 - self.wait(c.leader, "there is a leader"))  # so that changes are forwarded
         c.command(1, "user", "password", "anna", "--role", "admin", text=PASSWORD)
         tokens = [c.kedge(1, "user", "token", "anna")["token"] for _ in range(2)]
-        c.command(1, "cert", "issue", "anna", "--role", "admin", "-f", c.root + "/anna")
+        c.command(1, "cert", "issue", "anna", "--role", "admin", "--output", c.root + "/anna")
         browser = web.Client(entry)
         self.wait(browser.is_up, "HTTP is on")
         self.wait(lambda: browser.log_in(user="anna", password=PASSWORD).status == 200, "the login succeeds")

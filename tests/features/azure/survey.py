@@ -47,7 +47,7 @@ def refusal(template: Path, out: Path) -> str:
     given = {name: value for name, value in own.items() if name in declared and value.get("value") not in (None, "")}
     while True:
         (out / "p.json").write_text(json.dumps(given))
-        done = subprocess.run([KEDGE, "import", template, "--to", out, "--address", "192.0.2.80",
+        done = subprocess.run([KEDGE, "import", template, "--output", out, "--address", "192.0.2.80",
                                "--parameters", out / "p.json"], capture_output=True, text=True, check=False)
         assert done.returncode >= 0, template
         missing = re.search(r"the parameter (.+) has no value", done.stderr.lower())

@@ -82,7 +82,7 @@ class Files(test_ui.UiCase):
         """The content, or the error."""
         file = pathlib.Path(self.work, "fetched")
         file.unlink(missing_ok=True)
-        done = self.c.command(1, "backup", "fetch", "web", path, "-f", str(file), *args, check=False, timeout=900)
+        done = self.c.command(1, "backup", "fetch", "web", path, "--output", str(file), *args, check=False, timeout=900)
         self.assertEqual(file.exists(), done.returncode == 0)
         return file.read_bytes() if file.exists() else done.stderr
 
@@ -95,7 +95,7 @@ class Files(test_ui.UiCase):
 
     def test_a_fetch_is_one_audit_entry(self):
         self.entries("/sdb1")  # a pause of 15 s begins another entry
-        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", self.work + "/otto.kedge")
+        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "--output", self.work + "/otto.kedge")
         self.assertTrue(self.fetch("/sdb1/report", "--context", self.work + "/otto.kedge") == CONTENT)
         entries = self.c.wait_for(lambda: self.c.kedge(1, "audit", "ls", "--user", "otto")["entries"], 30, "an entry")
         self.assertEqual([e["action"] for e in entries if not e["repeats"]], ["backup.fetch"], entries)
@@ -108,7 +108,7 @@ class Files(test_ui.UiCase):
         for path, error in (("/sdb1/link", "No such file"), ("/sdb1/many", "not a regular"), ("etc", "slash"),
                             ("/etc/passwd", "no file system")):
             self.assertIn(error, self.fetch(path))
-        self.c.command(1, "cert", "issue", "vera", "--role", "viewer", "-f", self.work + "/vera.kedge")
+        self.c.command(1, "cert", "issue", "vera", "--role", "viewer", "--output", self.work + "/vera.kedge")
         self.assertIn("operator", self.fetch("/sdb1/report", "--context", self.work + "/vera.kedge"))
 
     def test_the_web_ui(self):

@@ -202,7 +202,7 @@ class Upkeep(test_backups.StoppedVms):
     def context(self, role):
         path = "%s/%s.kedge" % (self.c.root, role)
         if not os.path.exists(path):
-            self.c.command(1, "cert", "issue", "a-" + role, "--role", role, "-f", path)
+            self.c.command(1, "cert", "issue", "a-" + role, "--role", role, "--output", path)
         return path
 
     def test_viewers_leave_listings_to_operators(self):

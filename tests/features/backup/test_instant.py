@@ -293,7 +293,7 @@ class Operations(Case):
         self.assertIn(len(lost), (1, 2))
         self.assertNotEqual(self.state(), "succeeded")
         self.guest.check(SIZE - SECTOR, SECTOR)
-        run(self.c, "volume", "unlock", "copy.root", "--accept-data-loss")
+        run(self.c, "volume", "abandon-restore", "copy.root", "--accept-data-loss")
         for offset in lost:
             self.guest.expected[offset:offset + (64 << 10)] = bytes(64 << 10)
         self.finish()

@@ -77,7 +77,7 @@ class Smb(unittest.TestCase):
 
     def diagnostics(self):
         bundle = self.c.root + "/bundle.tar.gz"
-        run(self.c, "support-bundle", "--to", bundle)
+        run(self.c, "support-bundle", "--output", bundle)
         with tarfile.open(bundle) as archive:
             files = [archive.extractfile(member).read() for member in archive if member.isfile()]
         return b"".join(files + [path.read_bytes() for path in pathlib.Path(self.c.root).glob("**/*.log")])

@@ -35,7 +35,7 @@ def convert(directory, *args, variables=None):
     """Returns the documents and the notes. The documents pass `kedge validate`."""
     kedge = harness.BUILD + "/kedge"
     with tempfile.TemporaryDirectory() as to:
-        for argv in (["import", *args, "--to", to, "--json"], ["validate", "-f", to + "/vms.yaml"]):
+        for argv in (["import", *args, "--output", to, "--json"], ["validate", "-f", to + "/vms.yaml"]):
             done = run([kedge, *argv], directory, variables)
             if done.returncode:
                 raise harness.KedgeError(argv, done)

@@ -237,7 +237,7 @@ class Conversion(Files):
     def test_no_password_is_printed(self):
         directory = self.write({"compose.yaml": "services: {a: {image: a, environment: "
                                                 "[DB_PASSWORD=hunter2, 'URL=pg://u:hunter2@db', TZ=UTC]}}"})
-        for args in (["--dry-run"], ["--dry-run", "--json"], ["--to", "out", "--json"]):
+        for args in (["--dry-run"], ["--dry-run", "--json"], ["--output", "out", "--json"]):
             printed = survey.run([harness.BUILD + "/kedge", "import", ".", *args], directory).stdout
             self.assertIn("TZ=UTC", printed)
             self.assertNotIn("hunter2", printed)

@@ -94,7 +94,7 @@ class EarlyScrub(moving_disks.Case):
         self.unplug(3)
         self.plug(3, 3)
         if is_requested:
-            self.insist("volume resync books")
+            self.insist("volume wait-sync books")
             self.c.command(1, "volume", "verify", "books", check=False)
         self.until(lambda: self.alerts("replicas-differ"), "the difference is reported")
         self.assertEqual([b"newer" in (self.files(i, "books") / "data").read_bytes() for i in (1, 2, 3)],

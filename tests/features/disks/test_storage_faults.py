@@ -260,7 +260,7 @@ class Faults(unittest.TestCase):
         self.note("of", "n%d" % i)
         self.c.hosts[i].put("reboots")
         self.c.hosts[i].put("available", version)
-        self.kedge("node", "update", "n%d" % i, "--to", version, "--allow-restart", "--yes", "--no-wait")
+        self.kedge("node", "update", "n%d" % i, "--to-version", version, "--allow-restart", "--yes", "--no-wait")
         self.until(has_ended, "the update ends")
         self.needs_boot &= i != self.victim
 

@@ -18,7 +18,8 @@ class Keys(test_dry_runs.Case):
     def test_enabling_and_a_new_recovery_key(self) -> None:
         c = self.c = self.enterContext(harness.NoGuests(1, name="dry-runs"))
         c.apply(1, self.enterContext(key_servers.Tang()).provider("tang"))
-        enable, replace = "encryption enable tang -f %s/" % c.root, "encryption recovery-key -f %s/" % c.root
+        enable = "encryption enable tang --output %s/" % c.root
+        replace = "encryption recovery-key --output %s/" % c.root
         self.refused(replace + "first.key", "encryption")
         self.refused("encryption enable absent", "absent")
         self.refused(enable + "first.key" + self.context("operator"), "permission denied")

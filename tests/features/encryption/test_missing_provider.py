@@ -25,7 +25,7 @@ class LockedNode(harness.ClusterCase):
         c = self.c
         tang = self.enterContext(encrypted.enable(c)).tang
         context = c.root + "/laptop.kedge"
-        c.command(1, "cert", "issue", "laptop", "--role", "viewer", "-f", context)
+        c.command(1, "cert", "issue", "laptop", "--role", "viewer", "--output", context)
         tang.stop()
         encrypted.reboot(c, 3)
         c.wait_for(lambda: "is locked" in str(c.alerts_with("node-down")), 60, "the other nodes know why it is down")

@@ -47,7 +47,7 @@ class Terraform(tofu.Case):
         (self.tf.dir / "conf").mkdir()
         self.tf.write("compose.yaml", COMPOSE % "example.com/till:1")
         self.tf.write("conf/till.conf", "of ${site.name}")
-        self.c.command(1, "import", str(self.tf.dir), "--rollout", "shop", "--to", str(self.tf.dir))
+        self.c.command(1, "import", str(self.tf.dir), "--rollout", "shop", "--output", str(self.tf.dir))
         self.c.command(1, "apply", "-f", str(self.tf.dir / "secrets.yaml"))
         self.tf.write("main.tf", HCL)
         self.tf.apply()
@@ -127,7 +127,7 @@ class Stack(test_rollouts.Case):
         for shop, name in ((a, "a"), (b, "b")):
             self.wait_output(shop, "version 1, conf 1 of %s, s3cret, found 2" % name)
 
-        self.c.command(1, "import", self.c.root + "/shop", "--rollout", "shop", "--to", self.c.root + "/git")
+        self.c.command(1, "import", self.c.root + "/shop", "--rollout", "shop", "--output", self.c.root + "/git")
         with open(self.c.root + "/git/rollout.yaml", encoding="utf-8") as f:
             text = f.read()
         self.assertNotIn("s3cret", text)

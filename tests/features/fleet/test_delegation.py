@@ -42,7 +42,7 @@ class Case(test_fleet.HubCase):
         """A function that calls a method of the site, through the hub if that is @cluster."""
         path = os.path.join(cluster.root, role + ".kedge")
         if not os.path.exists(path):
-            cluster.command(1, "cert", "issue", "the-" + role, "-f", path, "--role", role)
+            cluster.command(1, "cert", "issue", "the-" + role, "--output", path, "--role", role)
         client = rpc.Client(cluster.node(1).listen, path, timeout=60)
         self.addCleanup(client.close)
 

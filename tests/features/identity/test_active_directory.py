@@ -253,7 +253,7 @@ class ActiveDirectory(harness.ClusterCase):
         self.define(check_interval="2s")
         laptop, leader = workstation.Workstation(self.c), self.c.wait_for(self.c.leader, 60, "there is a leader")
         laptop.ok(*laptop.login_arguments(leader), "--user", "otto", text=PASSWORD + "\n")
-        self.c.command(leader, "cert", "issue", "spare", "-f", self.c.root + "/spare.kedge")
+        self.c.command(leader, "cert", "issue", "spare", "--output", self.c.root + "/spare.kedge")
         self.c.kill(leader)
         self.addCleanup(self.wait_for_http)
         self.addCleanup(self.c.wait_formed)

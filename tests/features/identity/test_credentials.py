@@ -40,7 +40,7 @@ class Credentials(harness.ClusterCase):
 
     def certificate(self, name, role):
         path = f"{self.c.root}/{name}-{role}"
-        self.c.command(1, "cert", "issue", name, "--role", role, "-f", path)
+        self.c.command(1, "cert", "issue", name, "--role", role, "--output", path)
         return lambda: self.c.command(1, "vm", "ls", "--context", path, check=False).returncode == 0
 
     def access(self, name):

@@ -385,7 +385,7 @@ class Outage(OidcCase):
         c, idp = self.c, self.idp
         self.define("corp", nodes=(1, 2, 3), check_interval="2s")
         certificate = os.path.join(c.root, "rescue.kedge")
-        c.command(1, "cert", "issue", "rescue", "--role", "admin", "-f", certificate)
+        c.command(1, "cert", "issue", "rescue", "--role", "admin", "--output", certificate)
         leader = self.wait(c.leader, "there is a leader")
         other = leader % 3 + 1
         anna = self.log_in(other, **self.code_flow("corp", "anna", other))

@@ -170,7 +170,7 @@ class OneNode(Case):
         shown = [c.command(1, *line.split(), check=False) for line in (
             "diff -f %s" % path, "apply -f %s --json" % path, "user set dora totp-secret=%s!" % replaced.secret,
             "user set dora totp-secret=" + replaced.secret * 5, "get user", "user show dora --json", "user ls --json",
-            "events", "audit ls --json", "support-bundle --to %s/bundle.tar.gz" % c.root)]
+            "events", "audit ls --json", "support-bundle --output %s/bundle.tar.gz" % c.root)]
         self.assertEqual([done.returncode for done in shown[1:]], [0, 2, 2] + [0] * 6)
         invalid = self.admin.once("PUT", "/v1/users/dora", {**document, "totp-secret": replaced.secret + "!"})
         self.assertEqual(invalid.status, 400)

@@ -74,7 +74,7 @@ class States(Case):
         self.assertIsNone(self.alert("vm-not-responding", "mute"))
         exported = monitoring.exported(c, 1)
         self.assertEqual(exported['kedge_vm_guest_state{vm="till",state="not-responding"}'], 1)
-        c.command(1, "cert", "issue", "vera", "--role", "viewer", "-f", c.root + "/vera")
+        c.command(1, "cert", "issue", "vera", "--role", "viewer", "--output", c.root + "/vera")
         self.assertNotIn("initramfs", c.command(1, "vm", "show", "till", "--context", c.root + "/vera").stdout)
 
         self.create("other")

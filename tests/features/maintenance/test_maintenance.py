@@ -22,7 +22,7 @@ class Case(test_silent_guests.Case):
         self.addCleanup(self.c.command, self.via, "maintenance", "end", name, check=False)
 
     def context(self, name, *grant):
-        self.c.command(1, "cert", "issue", name, *grant, "-f", f"{self.c.root}/{name}")
+        self.c.command(1, "cert", "issue", name, *grant, "--output", f"{self.c.root}/{name}")
         return "--context", f"{self.c.root}/{name}"
 
     def is_planned(self, row):

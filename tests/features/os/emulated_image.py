@@ -189,7 +189,7 @@ def refuse_unsigned(m):
 
 
 def move_to(m, target, revision):
-    m.sh(f"kedge node update --all --to {target} --allow-restart --no-wait --yes")
+    m.sh(f"kedge node update --all --to-version {target} --allow-restart --no-wait --yes")
     m.expect(f"Kedge {version(m, revision)} on n1")
     m.eventually(f"kedge events | grep 'complete at version {version(m, revision)}'")
     m.prints("ls /efi/EFI/Linux", f"kedge_{version(m, revision)}.efi")

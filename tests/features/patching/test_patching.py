@@ -159,7 +159,7 @@ class Runs(Case):
             document("vm", "of-" + project, project=project, memory="64MiB", run=False, labels={"os": "debian"})
             for project in ("shop", "default")))
         for role in ("operator", "viewer"):
-            c.command(1, "cert", "issue", role, "-f", c.root + "/" + role, "--role", role, "--project", "shop")
+            c.command(1, "cert", "issue", role, "--output", c.root + "/" + role, "--role", role, "--project", "shop")
         self.assertEqual(patch_as("operator", "--label", "os=debian").stdout,
                          "vm of-shop will be skipped, because it is stopped\n")
         self.assertIn("VM 'of-default' not found", patch_as("operator", "of-default").stderr)

@@ -189,7 +189,7 @@ class Usage(Case):
         c.kill_node(3)
         c.wait_for(lambda: self.groups()["shop"]["downtime_sec"] >= shop["downtime_sec"] + 10, 60, "downtime")
         self.assertIs(self.groups()["shop"]["meets_target"], False)
-        self.assertIs(self.groups(1, "--target", "0.5")["shop"]["meets_target"], True)
+        self.assertIs(self.groups(1, "--availability-target", "0.5")["shop"]["meets_target"], True)
         shutil.rmtree(c.node(3).dir + "/metrics", ignore_errors=True)
         c.wait_for(lambda: c.command(1, "vm", "kill", "till"), 30, "the VM is stopped")
         c.start(3)
@@ -225,7 +225,7 @@ class Usage(Case):
 
     def test_refuses_bad_input(self):
         for args in (["2026-13"], ["--since", "2026-02-30"], ["1999-01"], ["2999-01"], ["--by", "vm"],
-                     ["--by", "label:"], ["--target", "101"], ["--csv", "--json"]):
+                     ["--by", "label:"], ["--availability-target", "101"], ["--csv", "--json"]):
             self.assertEqual(self.c.command(1, "usage", *args, check=False).returncode, 2, args)
         self.assertIn("not found", self.c.command(1, "usage", "--project", "typo", check=False).stderr)
         for price in ("-1", "1e3", "nan", "'0,5'", "1.2.3", "."):

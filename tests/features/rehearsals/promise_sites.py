@@ -196,7 +196,7 @@ class SecondSite(Site):
         key = self.first.command(1, "backup", "key", "export", "nas").stdout.strip()
         network = {"kind": "network", "name": "tills", "uplink": "eth1"}
         self.c.apply(1, stand_ins.text_of({**target, "key": key}, network))
-        self.first.command(1, "cert", "issue", "ada", "--role", "admin", "-f", self.context)
+        self.first.command(1, "cert", "issue", "ada", "--role", "admin", "--output", self.context)
 
     def protect(self):
         """Once the first site has all its VMs."""

@@ -173,7 +173,7 @@ class Renaming(test_backups.StoppedVms):
         c.apply(1, text_of({"kind": "project", "name": "shop"}, stopped("mine", project="shop"),
                            stopped("theirs", placement={"after": ["mine"]})))
         for role in ("viewer", "operator"):
-            c.command(1, "cert", "issue", role, "--role", role, "--project", "shop", "-f", f"{c.root}/{role}")
+            c.command(1, "cert", "issue", role, "--role", role, "--project", "shop", "--output", f"{c.root}/{role}")
         for role, vm, reason in (("viewer", "mine", "operator"), ("operator", "theirs", "not found")):
             self.assertIn(reason, self.refused("--context", f"{c.root}/{role}", "vm", "rename", vm, "ours"))
         self.run_kedge("--context", c.root + "/operator", "vm", "rename", "mine", "ours")

@@ -170,7 +170,7 @@ class Scans(Case):
         self.assertRegex(c.command(1, "compliance", "vulnerabilities").stdout, r"till +vulnerable +1 +0 +0 +30")
         self.assertEqual(list(self.alerts()), ["high"])
         self.until(lambda: 'vulnerabilities{severity="low"} 30' in c.command(c.leader(), "metrics").stdout, "a metric")
-        c.command(1, "cert", "issue", "otto", "-f", c.root + "/otto", "--role", "viewer", "--project", "shop")
+        c.command(1, "cert", "issue", "otto", "--output", c.root + "/otto", "--role", "viewer", "--project", "shop")
         self.assertEqual(list(self.results("vulnerabilities", "--context", c.root + "/otto")), ["till"])
         hub = self.enterContext(harness.NoGuests(1, name="scan-hub"))
         c.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "shop"), timeout=90)

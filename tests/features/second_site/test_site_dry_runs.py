@@ -25,7 +25,7 @@ class TwoSites(test_dry_runs.Case):
         for c, peer in sites, sites[::-1]:
             c.apply(1, stand_ins.text_of({"kind": "recovery-plan", "name": "shop", "target": "nas", "vms": ["web"],
                                           "peer": peer.kedge(1, "site", "vms")["cluster"], "interval": "1h"}))
-            c.command(1, "cert", "issue", "ada", "--role", "admin", "-f", c.root + "/ada")
+            c.command(1, "cert", "issue", "ada", "--role", "admin", "--output", c.root + "/ada")
         self.a.command(1, "backup", "run", "web", "--target", "nas")
         for c in sites:
             c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "site", "target": "nas", "vms": ["none"],

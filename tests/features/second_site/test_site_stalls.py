@@ -67,7 +67,7 @@ class FullDisk(Sites):
         b.wait_for(lambda: self.foreseen(*FAIL_OVER), 15, "the dry run warns", poll=0.5)
         self.assertRegex(self.foreseen(*FAIL_OVER), "warning db .*may wait " + cause)
         self.assertEqual(self.foreseen(*FAIL_OVER, "--skip-sync"), "")
-        run(a, "cert", "issue", "ada", "--role", "admin", "-f", a.root + "/ada")
+        run(a, "cert", "issue", "ada", "--role", "admin", "--output", a.root + "/ada")
         for more in ("--dry-run", "--yes"):
             self.assertRegex(self.refused("site", "failover", "shop", "--no-start", "--from", a.root + "/ada", more),
                              "nothing was stopped.*" + cause)

@@ -52,7 +52,7 @@ class Silences(Case):
 
     def context(self, name: str, *grant: str) -> tuple[str, str]:
         path = "%s/%s.kedge" % (self.c.root, name)
-        self.c.command(1, "cert", "issue", name, *grant, "-f", path)
+        self.c.command(1, "cert", "issue", name, *grant, "--output", path)
         return "--context", path
 
     def test_it_is_shown_but_not_sent_until_the_silence_expires(self) -> None:

@@ -77,7 +77,7 @@ class Documents(Case):
 
     def test_only_an_admin_grants(self):
         context = ("--context", self.c.root + "/operator")
-        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context[1])
+        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "--output", context[1])
         granted = "{network: lan, forwards: true, extra-addresses: [10.77.0.80, 10.77.0.81]}"
         for nic in ("{network: lan, forwards: true}", "{network: lan, extra-addresses: [10.77.0.80]}"):
             self.refused(vm("fw", nic), "only an admin", *context)

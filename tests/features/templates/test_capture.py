@@ -133,7 +133,7 @@ class Capture(test_backups.Backups):
         c.apply(1, text_of({"kind": "project", "name": "shop", "quota": {"disk": "7MiB"}}))
         self.define("own", project="shop")
         self.define("foreign")
-        c.command(1, "cert", "issue", "anna", "--role", "operator", "--project", "shop", "-f", c.root + "/anna")
+        c.command(1, "cert", "issue", "anna", "--role", "operator", "--project", "shop", "--output", c.root + "/anna")
         capture = ("--context", c.root + "/anna", "image", "capture")
         self.assertIn("not found", self.refused(*capture, "stolen", "--vm", "foreign"))
         self.run_kedge(*capture, "first", "--vm", "own", "--copies", "1")

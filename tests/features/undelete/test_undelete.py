@@ -159,7 +159,7 @@ class Projects(Deleting):
         for name in ("one", "two"):
             self.run_kedge("snapshot", "create", "ours", name)
         context = c.root + "/sam.kedge"
-        self.run_kedge("cert", "issue", "sam", "-f", context, "--role", "operator", "--project", "shop")
+        self.run_kedge("cert", "issue", "sam", "--output", context, "--role", "operator", "--project", "shop")
 
         def operator(*args: str) -> str:
             done = subprocess.run([harness.BUILD + "/kedge", "vm", *args, "--context", context], check=False,

@@ -105,13 +105,14 @@ class Shop(harness.ClusterCase):
             self.assertEqual((c.hosts[i].machine.root / "slots" / version).read_bytes(), root)
         self.wait_for_no_files()
         self.server.is_down = True
-        self.arrive(before, "--to", "previous")
+        self.arrive(before, "--to-version", "previous")
         self.assertEqual(sorted(c.requests), [(1, "reboot")] * 2 + [(2, "reboot")] * 2)
         self.assertEqual(self.guest_boot(), boot, "the guest has migrated live")
         self.assertEqual(self.column("needs_reboot"), [False] * 2)
         self.assertEqual([c.hosts[i].machine.entries() for i in (1, 2)], [[before, version + "+0"]] * 2)
-        self.assertIn("no previous host image", self.update("--to", "previous", "--dry-run", check=False).stderr)
-        self.arrive(before, "--to", before)
+        self.assertIn("no previous host image",
+                      self.update("--to-version", "previous", "--dry-run", check=False).stderr)
+        self.arrive(before, "--to-version", before)
         self.assertEqual(len(c.requests), 4)
 
     def test_download_waits_for_its_window_and_can_be_cancelled(self):
@@ -216,7 +217,7 @@ class ThroughTheHub(unittest.TestCase):
 
         c.apply(1, "{kind: download-policy, name: default, rate: %d, window: %s}" % (rate, CLOSED))
         self.line.sent, self.line.cuts = 0, [2 << 20]
-        c.command(1, "node", "update", "--all", "--yes", "--allow-restart", "--to", "0.12.0", "--no-wait")
+        c.command(1, "node", "update", "--all", "--yes", "--allow-restart", "--to-version", "0.12.0", "--no-wait")
         c.wait_for(lambda: "window" in c.command(1, "host-update", "show", "manual").stdout, 60, "it waits", poll=0.5)
         c.apply(1, "{kind: download-policy, name: default, rate: %d}" % rate)
         c.wait_for(lambda: not self.line.cuts, 60, "the line is cut", poll=0.1)

@@ -127,7 +127,7 @@ class Schedules(harness.ClusterCase):
         c.wait_for(lambda: "host-update-missed" in c.alerts(), 60, "the alert", poll=0.5)
 
     def test_a_release_means_its_newest_build(self):
-        c, update = self.c, ("node", "update", "--all", "--yes", "--allow-restart", "--to")
+        c, update = self.c, ("node", "update", "--all", "--yes", "--allow-restart", "--to-version")
         self.addCleanup(c.remove_files, "more-status")
         self.addCleanup(c.command, 1, "host-update", "rm", "manual")
         c.put("available", "0.9.0-7")

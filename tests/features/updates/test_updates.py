@@ -145,9 +145,9 @@ class Site(harness.ClusterCase):
     def test_what_prevents_an_installation(self):
         c = self.c
         c.hosts[3].put("fail-download", "the disk is full")
-        for args, text in ((["--all", "--to", "0.8 -o x"], "invalid version"), (["n9"], "not found"),
-                           (["--all", "--to", "0.7.0"], "cannot go from"), (["--all"], "n3: the disk is full"),
-                           (["n3", "--to", "2.3.0"], "n3: the disk is full")):  # a distant release is downloaded
+        for args, text in ((["--all", "--to-version", "0.8 -o x"], "invalid version"), (["n9"], "not found"),
+                           (["--all", "--to-version", "0.7.0"], "cannot go from"), (["--all"], "n3: the disk is full"),
+                           (["n3", "--to-version", "2.3.0"], "n3: the disk is full")):  # a distant one is downloaded
             self.assertIn(text, self.update(*args, check=False).stderr)
         c.remove_files("fail-*")
         c.command(1, "node", "drain", "n3")
@@ -246,7 +246,7 @@ class Fleet(harness.ClusterCase):
 
     def test_logs_pass_through_the_hub_for_an_admin(self):
         path = self.c.root + "/bundle.tar.gz"
-        self.c.command(1, "--site", "b", "support-bundle", "--to", path)
+        self.c.command(1, "--site", "b", "support-bundle", "--output", path)
         with tarfile.open(path) as bundle:
             files = {m.name.split("/", 1)[1]: bundle.extractfile(m).read().decode() for m in bundle}
         self.assertIn("--unit=kedge", files["nodes/n1/kedge.txt"])

@@ -84,7 +84,7 @@ class Management(harness.ClusterCase):
         self.assertEqual(c.kedge(old, "ui")["management_sha256"], fingerprint)
         self.assertIn('management_address_up{address="%s"} 1' % ADDRESS, c.command(None, "metrics").stdout)
         context = pathlib.Path(c.root, "otto.kedge")
-        c.command(1, "cert", "issue", "otto", "--role", "viewer", "-f", str(context))
+        c.command(1, "cert", "issue", "otto", "--role", "viewer", "--output", str(context))
         text, count = re.subn(r"(?m)^address *=.*", "address=%s:443" % ADDRESS, context.read_text(encoding="utf-8"))
         self.assertEqual(count, 1)
         context.write_text(text, encoding="utf-8")

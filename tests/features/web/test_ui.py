@@ -555,7 +555,7 @@ class Pages(UiCase):
     def test_an_auditor_reads_the_trail_and_sees_no_controls(self):
         b = self.b
         self.add_user("ida", "auditor")
-        self.c.command(1, "cert", "issue", "laptop", "-f", self.c.root + "/laptop")
+        self.c.command(1, "cert", "issue", "laptop", "--output", self.c.root + "/laptop")
         self.log_in("ida")
         for address, text in (("audit", "role: auditor"), ("audit", "web-session/"), ("access", "laptop"),
                               ("certificates", "laptop"), ("users", "vera"), ("audit-policies", "Audit polic")):

@@ -220,7 +220,7 @@ class Site(wizard_case.Wizards, test_ui.UiCase):
         bundle = members(b.wait(lambda: next(directory.glob("kedge-support-*.tar.gz"), None), "the file").read_bytes())
         self.assertIn(b'"till"', bundle["cluster/resources/vm.json"])
         self.assertNotIn(b"hunter2", b"".join(bundle.values()))
-        c.command(1, "support-bundle", "--to", str(directory / "cli"))
+        c.command(1, "support-bundle", "--output", str(directory / "cli"))
         self.assertEqual(*({name for name in names if name.startswith("cluster/")}
                            for names in (bundle, members((directory / "cli").read_bytes()))))
         self.assertEqual(web.Client(c.node(1)).request("GET", "/v1/support-bundle").status, 401)

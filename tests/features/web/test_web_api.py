@@ -69,7 +69,7 @@ class Api(harness.ClusterCase):
 
     def certificate(self, name, role):
         path = "%s/%s.kedge" % (self.c.root, name)
-        self.c.command(1, "cert", "issue", name, "--role", role, "-f", path)
+        self.c.command(1, "cert", "issue", name, "--role", role, "--output", path)
         return web.Client(self.c.node(1), certificate=path)
 
     # --- resources ---

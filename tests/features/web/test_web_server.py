@@ -43,7 +43,7 @@ class Process(harness.ClusterCase):
             anonymous = web.Client(c.node(1))
             self.assertEqual((anonymous.is_up(), web.server_pid(c)), (False, None))
             self.assertFalse(os.path.exists(c.node(1).dir + "/pki/web.key"))
-            c.command(1, "cert", "issue", "vera", "--role", "viewer", "-f", c.root + "/vera")
+            c.command(1, "cert", "issue", "vera", "--role", "viewer", "--output", c.root + "/vera")
             self.assertIn("HTTP is off", c.command(1, "ui", "--context", c.root + "/vera", check=False).stderr)
             admin = web.Client(c.node(1), web.token(c))
             self.assertEqual(admin.once("GET", "/v1/session").status, 200, "the first token works immediately")
@@ -248,7 +248,7 @@ class Proxy:
 
     def __init__(self, cluster, role):
         context = "%s/%s-%d.kedge" % (cluster.root, role, time.monotonic_ns())
-        cluster.command(1, "cert", "issue", "remote", "--role", role, "-f", context)
+        cluster.command(1, "cert", "issue", "remote", "--role", role, "--output", context)
         self.process = subprocess.Popen([harness.BUILD + "/kedge", "ui", "--json", "--context", context],
                                         stdout=subprocess.PIPE, text=True)
         self.headers = {}
