@@ -5,7 +5,7 @@ kedge_library(cli SOURCES
   arguments/aliases.c arguments/deadline.c arguments/each.c arguments/field_options.c arguments/input.c
   arguments/labels.c arguments/options.c
   client/ask.c client/context.c client/context_store.c client/follow.c client/local_peer.c client/node_find.c
-  client/rpc.c client/upload.c client/wait.c
+  client/release.c client/rpc.c client/upload.c client/wait.c
   cluster/cert.c cluster/cert_manage.c cluster/devices.c cluster/drain.c cluster/force.c cluster/init.c cluster/join.c
   cluster/last_replicas.c cluster/node_files.c cluster/node_reset.c cluster/node_stop.c cluster/placement.c
   cluster/power.c cluster/recover.c cluster/remove.c cluster/service.c cluster/witness.c

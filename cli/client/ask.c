@@ -4,6 +4,7 @@
 #include "cli/output/csv.h"
 #include "cli/objects/dry_run.h"
 #include "cli/output/times.h"
+#include "cli/client/release.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -61,7 +62,7 @@ int ask_within(const struct args *args, const char *method, struct pack *p, usec
 	if (rc == 0)
 		rc = context_find(args, &target, e);
 	if (rc == 0)
-		rc = rpc_call(&target, method, p->out, deadline_request(timeout), ret, e);
+		rc = release_explain(args, rpc_call(&target, method, p->out, deadline_request(timeout), ret, e), e);
 	has_contact |= rc == 0;
 	buf_free(p->out);
 	if (rc == 0)

@@ -71,7 +71,7 @@ static int advance(struct disk_stream *s, const char *kind, const char *name, st
 }
 
 /* Only the stream's own node finds it without "node". Calls that are forwarded share a link with leases, and go one at
- * a time. So do those to an earlier release. */
+ * a time. */
 static void choose_window(struct disk_stream *s)
 {
 	struct rpc_answer answer = {0};

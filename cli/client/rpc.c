@@ -2,6 +2,7 @@
  * Asking an agent. */
 #include "cli/client/rpc.h"
 
+#include "base/version.h"
 #include "cli/feature.h"
 #include "cli/cluster/service.h"
 
@@ -102,7 +103,8 @@ static int decode(struct rpc_answer *ret, struct err *e)
 
 	ret->result = reply.result;
 	if (rc == PROTO_E_UNKNOWN_METHOD)
-		(void)err_set(e, rc, "%.200s: upgrade all nodes to use this command", reply.error.text);
+		(void)err_set(e, rc, "%.200s: upgrade all nodes to release %s to use this command", reply.error.text,
+			      version_own());
 	else if (rc < 0 && e)
 		*e = reply.error;
 	return rc;

@@ -4,6 +4,7 @@
 
 #include "cli/client/follow.h"
 #include "cli/arguments/size.h"
+#include "cli/client/release.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -99,9 +100,8 @@ struct sending {
 	const struct upload *upload;
 	struct progress progress;
 	struct rpc_answer *answer;
-	uint64_t max_zeroes;    /* 0: a node before 0.11, which also needs the digest */
-	uint64_t zeroes;        /* read, and not sent yet */
-	struct net_digest *sum; /* NULL unless the node needs it */
+	uint64_t max_zeroes; /* in one request */
+	uint64_t zeroes;     /* read, and not sent yet */
 	uint8_t chunk[UPLOAD_CHUNK_BYTES];
 };
 
@@ -143,12 +143,9 @@ static int send_begin(struct sending *s, struct err *e)
 	if (rc == PROTO_E_TOO_MANY && allocated > 0) {
 		tell(&s->progress, ", measuring");
 		rc = begin_with(s, count_data(s), e);
-	} else if (rc == PROTO_E_INVALID && allocated > 0) { /* a node before 0.11 */
-		rc = begin_with(s, 0, e);
 	}
 	s->max_zeroes = rc == 0 ? number_of(s->answer->result, "max_zeroes") : 0;
-	s->sum = s->max_zeroes ? NULL : net_digest_new();
-	return rc;
+	return rc == 0 && s->max_zeroes == 0 ? release_refuse(e) : rc;
 }
 
 static int send_chunk(struct sending *s, size_t n, struct err *e)
@@ -168,8 +165,6 @@ static int send_all(struct sending *s, struct err *e)
 	int rc = 0;
 
 	while (rc == 0 && (n = fread(s->chunk, 1, sizeof s->chunk, s->upload->file)) > 0) {
-		if (s->sum)
-			net_digest_add(s->sum, s->chunk, n);
 		if (s->zeroes + n <= s->max_zeroes && is_zero(s->chunk, n))
 			s->zeroes += n;
 		else
@@ -185,13 +180,10 @@ static int send_all(struct sending *s, struct err *e)
 static int send_end(struct sending *s, const char *project, struct err *e)
 {
 	const struct upload *u = s->upload;
-	char digest[DIGEST_BYTES_MAX] = "";
 
-	if (s->sum)
-		net_digest_end(s->sum, digest);
 	return exchange(s->client, "upload.end",
-			ARGS(ARG_IF(s->sum, ARG_STR("digest", digest)), ARG_STR("project", project),
-			     ARG_STR("name", u->image), ARG_IF(u->image, ARG_U64("copies", u->copies))),
+			ARGS(ARG_STR("project", project), ARG_STR("name", u->image),
+			     ARG_IF(u->image, ARG_U64("copies", u->copies))),
 			END_MAX_TIME + (s->progress.done >> 30) * END_PER_GIB, s->answer, e);
 }
 
@@ -208,7 +200,7 @@ int upload_send(const struct args *args, const struct upload *u, struct rpc_answ
 	s->upload = u;
 	s->progress.label = u->label;
 	s->answer = ret;
-	rc = send_begin(s, e);
+	rc = release_explain(args, send_begin(s, e), e);
 	if (rc == 0)
 		rc = send_all(s, e);
 	if (rc == 0 && u->source)
@@ -218,7 +210,6 @@ int upload_send(const struct args *args, const struct upload *u, struct rpc_answ
 		rc = send_end(s, args->project, e);
 	}
 	tell_end(&s->progress);
-	(void)net_digest_free(s->sum);
 	(void)net_client_close(client);
 	free(s);
 	return rc;

@@ -8,6 +8,7 @@
 #include "cli/vms/logs.h"
 #include "cli/vms/shutdown.h"
 #include "cli/arguments/size.h"
+#include "cli/client/release.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -146,15 +147,6 @@ int wait_until_so(const struct args *args, const char *kind, const char *name, s
 
 /* ---- any kind ---- */
 
-static int wait_without_health(const struct args *args, const char *kind, const char *name, struct err *e)
-{
-	const struct cli_kind *row = cli_kind_of(kind_named(kind));
-
-	if (strcmp(kind, "vm") == 0 || strcmp(kind, "volume") == 0)
-		return wait_until_so(args, kind, name, e);
-	return row->wait ? row->wait(args, name, e) : 0;
-}
-
 /* A container that keeps crashing or fails its check will not recover from its update. A new one may only lack the
  * services that it needs. */
 static bool has_failed_for_good(const struct follow *f)
@@ -218,9 +210,7 @@ static int await_health(const struct args *args, const char *kind, const char *n
 				 .end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL));
 	int rc = follow_object(&f, kind, name, e);
 
-	if (rc == PROTO_E_UNKNOWN_METHOD || (rc == 0 && !unpack_key(ret->result, "health")))
-		return wait_without_health(args, kind, name, e);
-	return rc;
+	return rc == 0 && !unpack_key(ret->result, "health") ? release_refuse(e) : rc;
 }
 
 int wait_until_ready(const struct args *args, const char *kind, const char *name, struct err *e)
@@ -254,8 +244,6 @@ int command_wait_ready(const struct args *args, struct err *e)
 			     text_of(health, "reason", reason, sizeof reason));
 	if (args->json && health)
 		print_json(health, 0);
-	else if (rc == 0 && args->json)
-		(void)puts("{}");
 	else if (rc == 0)
 		(void)printf("%s %s: ready\n", kind, name);
 	rpc_free(&answer);

@@ -4,6 +4,8 @@
 
 #include "cli/cluster/service.h"
 #include "cli/arguments/size.h"
+#include "base/version.h"
+#include "cli/client/release.h"
 #include "base/storage/storage.h"
 
 #include <stdio.h>
@@ -17,7 +19,7 @@ struct issue {
 	struct buf ca_key, ca_cert, key, cert, file;
 	char cluster[40], address[RPC_ADDRESSES_MAX * ADDRESS_BYTES_MAX];
 	unsigned days;
-	bool has_quorum, is_recorded;
+	bool has_quorum;
 };
 
 /* The cluster's id, and where its nodes are. */
@@ -29,14 +31,8 @@ static int ask_cluster(const struct args *args, struct issue *i, struct err *e)
 
 	nodes = unpack_key(answer.result, "nodes");
 	i->has_quorum = flag_of(answer.result, "quorum");
-	i->is_recorded = number_of(answer.result, "level") >= FEATURE_PKI;
-	if (rc == 0 && args->role && strcmp(args->role, "auditor") == 0 &&
-	    number_of(answer.result, "level") < FEATURE_AUDITORS)
-		rc = err_set(
-			e, PROTO_E_CONFLICT,
-			"the role auditor requires cluster feature level %d: upgrade all nodes, and wait until the "
-			"rollback window has ended",
-			FEATURE_AUDITORS);
+	if (rc == 0 && number_of(answer.result, "level") < CLUSTER_LEVEL_LOWEST && release_check(args, e) < 0)
+		rc = e->code;
 	(void)text_of(answer.result, "id", i->cluster, sizeof i->cluster);
 	for (size_t n = 0; rc == 0 && n < unpack_count(nodes) && n < RPC_ADDRESSES_MAX; n++) {
 		char address[ADDRESS_BYTES_MAX];
@@ -174,7 +170,7 @@ int command_cert_issue(const struct args *args, struct err *e)
 		rc = make(args, &i, e);
 	if (rc == 0)
 		rc = put(args, &i, e);
-	if (rc == 0 && i.is_recorded)
+	if (rc == 0)
 		cert_record(args, &i.cert, i.has_quorum);
 	buf_free(&i.ca_key);
 	buf_free(&i.ca_cert);

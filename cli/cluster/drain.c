@@ -5,6 +5,7 @@
 #include "cli/client/follow.h"
 #include "cli/vms/shutdown.h"
 #include "cli/arguments/size.h"
+#include "cli/client/release.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -93,7 +94,7 @@ static int check_placement(const struct args *args, const char *name, bool can_f
 		(void)err_wrap(e, rc, "node %s not drained: cannot check where its VMs would run%s", name,
 			       can_force ? " (--force skips this)" : "");
 	else if (rc == 0 && !blockers)
-		print_warning("the leader runs an older release and cannot check whether all VMs can run elsewhere");
+		rc = release_refuse(e);
 	else if (unpack_count(blockers) > 0)
 		rc = err_set(e, PROTO_E_CONFLICT,
 			     "node %s not drained: no other node can run %.150s%s: %s. Move or stop these VMs first%s",

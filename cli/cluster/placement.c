@@ -183,7 +183,7 @@ static bool has_stopping_vm(const struct msgpack_object *result)
 	return false;
 }
 
-/* A leader of an earlier release sends no cause. The table below has that of each VM. */
+/* The table below has the cause for each VM. */
 static void print_tolerance(const struct msgpack_object *result)
 {
 	char cause[ANSWER_BYTES_MAX];

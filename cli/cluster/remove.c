@@ -255,7 +255,7 @@ int command_node_remove(const struct args *args, struct err *e)
 		warn_of_references(removal.result);
 		print_effects(removal.result); /* only warnings, which go to stderr */
 	}
-	if (rc == 0 || rc == PROTO_E_UNKNOWN_METHOD) /* an older release removes only dead nodes */
+	if (rc == 0)
 		rc = confirm(args, running, e);
 	if (rc == 0)
 		rc = running ? remove_running(args, e) : change(args, "node.remove", e);

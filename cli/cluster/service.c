@@ -2,6 +2,7 @@
  * The node as a service: whether it is one, and until it has begun. */
 #include "cli/cluster/service.h"
 
+#include "base/version.h"
 #include "cli/client/follow.h"
 
 #include <stdio.h>
@@ -58,6 +59,8 @@ static bool is_up(const struct msgpack_object *status, const char *name)
 
 	if (witness_answered(status))
 		return flag_of(status, "quorum");
+	if (number_of(status, "level") < CLUSTER_LEVEL_LOWEST)
+		return false;
 	for (size_t i = 0; flag_of(status, "quorum") && i < unpack_count(nodes); i++) {
 		const struct msgpack_object *node = unpack_at(nodes, i);
 

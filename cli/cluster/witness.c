@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands for witnesses and the timing profile. */
 #include "cli/client/follow.h"
+#include "cli/client/release.h"
 
 #include "net/names.h"
 
@@ -50,29 +51,14 @@ int command_timing_set(const struct args *args, struct err *e)
 
 /* ---- joining from behind NAT: this command connects the witness to a node, and sees only their TLS ---- */
 
-/* The witness would be refused only after its join, and this command would keep waiting. */
-static int check_level_for_name(const struct args *args, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	int rc = ask_local_status(args, &answer, e);
-
-	if (rc == 0 && number_of(answer.result, "level") < FEATURE_WITNESS_NAMES)
-		rc = err_set(e, PROTO_E_CONFLICT,
-			     "--address: a DNS name requires cluster feature level %d; use the IP address until the "
-			     "upgrade is complete",
-			     FEATURE_WITNESS_NAMES);
-	rpc_free(&answer);
-	return rc;
-}
-
 int witness_check_address(const struct args *args, struct err *e)
 {
 	if (!args->address)
 		return 0;
 	if (!args->role || strcmp(args->role, "witness") != 0)
 		return err_set(e, PROTO_E_INVALID, "--address requires --role witness");
-	if (net_address_is_name(args->address))
-		return check_level_for_name(args, e);
+	if (net_address_is_name(args->address)) /* an old cluster refuses it only after the join */
+		return release_check(args, e) < 0 ? e->code : 0;
 	if (net_address_check(args->address, NULL) < 0 || net_address_is_all(args->address) ||
 	    strlen(args->address) >= ADDRESS_BYTES_MAX)
 		return err_set(e, PROTO_E_INVALID,

@@ -8,12 +8,11 @@
 #include <string.h>
 #include <strings.h>
 
-#define IDE_DISKS_MAX      4
-#define OLD_SATA_DISKS_MAX 6
-#define LEGACY_SLOT_FIRST  3
-#define LEGACY_SLOT_LAST   24
-#define SERIAL_BYTES_MAX   64
-#define SLOT_LAST          8191
+#define IDE_DISKS_MAX     4
+#define LEGACY_SLOT_FIRST 3
+#define LEGACY_SLOT_LAST  24
+#define SERIAL_BYTES_MAX  64
+#define SLOT_LAST         8191
 
 static const struct {
 	const char *controller, *title, *devices, *nic;
@@ -44,16 +43,14 @@ static enum machine_bus bus_of(const struct machine_disk *disk)
 	return BUS_OTHER;
 }
 
-static enum machine_bus choose_bus(const struct machine *m, bool is_current)
+static enum machine_bus choose_bus(const struct machine *m)
 {
 	enum machine_bus bus = bus_of(&m->disks[m->boot_disk]);
 
 	if (bus == BUS_OTHER)
 		bus = m->age == GUEST_WITHOUT_AHCI ? BUS_IDE : BUS_SATA;
-	if (bus == BUS_IDE && (!is_current || m->is_uefi || m->n_disks > IDE_DISKS_MAX))
+	if (bus == BUS_IDE && (m->is_uefi || m->n_disks > IDE_DISKS_MAX))
 		bus = BUS_SATA;
-	if (!is_current && (bus == BUS_VIRTIO_SCSI || m->n_disks > OLD_SATA_DISKS_MAX))
-		bus = BUS_VIRTIO;
 	return bus;
 }
 
@@ -91,12 +88,12 @@ static void note_controllers(struct appliance *a, const struct machine *m)
 	}
 }
 
-static void choose_model(struct appliance *a, const struct machine *m, struct machine_nic *nic, bool is_current)
+static void choose_model(struct appliance *a, const struct machine *m, struct machine_nic *nic)
 {
 	static const char *const models[] = {"virtio", "e1000e", "e1000", "rtl8139", "vmxnet3"};
-	const char *model = is_current && m->age == GUEST_WITHOUT_AHCI ? "rtl8139" : machine_usual_nic(m);
+	const char *model = m->age == GUEST_WITHOUT_AHCI ? "rtl8139" : machine_usual_nic(m);
 
-	for (size_t i = 0; is_current && i < ARRAY_LEN(models); i++)
+	for (size_t i = 0; i < ARRAY_LEN(models); i++)
 		if (strcasecmp(nic->model, models[i]) == 0)
 			model = models[i];
 	if (nic->model[0] && strcasecmp(nic->model, model) != 0)
@@ -105,9 +102,9 @@ static void choose_model(struct appliance *a, const struct machine *m, struct ma
 	text_fit(nic->model, sizeof nic->model, model);
 }
 
-static void choose_slot(struct appliance *a, struct machine *m, struct machine_nic *nic, bool is_current)
+static void choose_slot(struct appliance *a, struct machine *m, struct machine_nic *nic)
 {
-	if (!is_current || nic->pci_slot > SLOT_LAST ||
+	if (nic->pci_slot > SLOT_LAST ||
 	    (m->bus == BUS_IDE && (nic->pci_slot < LEGACY_SLOT_FIRST || nic->pci_slot > LEGACY_SLOT_LAST)))
 		nic->pci_slot = 0;
 	if (m->bus == BUS_IDE || nic->bus > VM_CARDS_RESERVED)
@@ -123,13 +120,13 @@ static void choose_slot(struct appliance *a, struct machine *m, struct machine_n
 				      m->name, (size_t)(nic - m->nics));
 }
 
-static void choose_nics(struct appliance *a, struct machine *m, bool is_current)
+static void choose_nics(struct appliance *a, struct machine *m)
 {
 	for (size_t i = 0; i < m->n_nics; i++) {
 		struct machine_nic *nic = &m->nics[i];
 
-		choose_model(a, m, nic, is_current);
-		choose_slot(a, m, nic, is_current);
+		choose_model(a, m, nic);
+		choose_slot(a, m, nic);
 		if (nic->vlan)
 			appliance_note_change(a, "%s: NIC %zu was in VLAN %llu; choose a network in it with --network",
 					      m->name, i, (unsigned long long)nic->vlan);
@@ -142,9 +139,9 @@ static void choose_nics(struct appliance *a, struct machine *m, bool is_current)
 				      m->name);
 }
 
-static void check_serial(struct appliance *a, struct machine *m, bool is_current)
+static void check_serial(struct appliance *a, struct machine *m)
 {
-	bool is_valid = is_current && strlen(m->serial) <= SERIAL_BYTES_MAX;
+	bool is_valid = strlen(m->serial) <= SERIAL_BYTES_MAX;
 
 	for (const char *c = m->serial; *c; c++)
 		is_valid &= *c >= ' ' && *c <= '~';
@@ -154,15 +151,15 @@ static void check_serial(struct appliance *a, struct machine *m, bool is_current
 	m->serial[0] = '\0';
 }
 
-void machine_choose_hardware(struct appliance *a, struct machine *m, bool is_current)
+void machine_choose_hardware(struct appliance *a, struct machine *m)
 {
 	CHECK(m->boot_disk < m->n_disks);
-	m->bus = choose_bus(m, is_current);
+	m->bus = choose_bus(m);
 	note_controllers(a, m);
 	if (m->is_reordered || m->boot_disk > 0)
 		appliance_note_change(a, "%s: the boot disk becomes the first one; names such as sdb change", m->name);
-	choose_nics(a, m, is_current);
-	check_serial(a, m, is_current);
+	choose_nics(a, m);
+	check_serial(a, m);
 	if (m->has_legacy_virtio && (m->bus == BUS_VIRTIO || m->bus == BUS_VIRTIO_SCSI))
 		appliance_note_change(a,
 				      "%s: i440fx becomes q35, whose disks need a virtio 1.0 driver; CentOS 6 and "

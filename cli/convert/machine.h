@@ -85,9 +85,8 @@ int proxmox_parse(char *text, const char *title, struct appliance *ret, struct e
 #define LIBVIRT_BLOCKER "/nonexistent/moved-to-kedge"
 int libvirt_parse(const struct buf *text, struct appliance *ret, struct err *e);
 
-/* hardware.c: choose the controller and the NICs, and list what differs from the source. Without @is_current, only the
- * hardware of clusters below FEATURE_KEPT_HARDWARE is used. */
-void machine_choose_hardware(struct appliance *a, struct machine *m, bool is_current);
+/* hardware.c: choose the controller and the NICs, and list what differs from the source. */
+void machine_choose_hardware(struct appliance *a, struct machine *m);
 /* The value of the field "devices", and the NIC model that it implies. */
 const char *machine_devices(const struct machine *m);
 const char *machine_usual_nic(const struct machine *m);

@@ -6,6 +6,7 @@
 #include "cli/convert.h"
 #include "cli/client/disk_stream.h"
 #include "cli/output/transfer.h"
+#include "cli/client/release.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -21,27 +22,15 @@ static int apply_machines(const struct import *im, bool dry_run, struct err *e)
 	return rc;
 }
 
-static int adapt_to_level(struct import *im, struct err *e)
-{
-	struct rpc_answer status = {0};
-	int rc = ask_local_status(&im->args, &status, e);
-
-	im->is_for_old_level = rc == 0 && number_of(status.result, "level") < FEATURE_APPLIANCES;
-	im->keeps_sectors = number_of(status.result, "level") >= FEATURE_HARDWARE_5;
-	import_choose_hardware(im, number_of(status.result, "level"));
-	if (im->is_for_old_level)
-		appliance_leave_out(&im->appliance, "CPU sockets, BIOS UUIDs, unplugged NICs and find-loader, until "
-						    "the cluster's upgrade is complete");
-	rpc_free(&status);
-	return rc;
-}
-
 int import_check_cluster(struct import *im, struct err *e)
 {
 	int rc = disk_stream_check_access(&im->args, e);
 
+	if (rc == 0 && release_check(&im->args, e) < 0)
+		rc = e->code;
+	im->keeps_sectors = true;
 	if (rc == 0)
-		rc = adapt_to_level(im, e);
+		import_choose_hardware(im);
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
 		const struct machine *m = &im->appliance.machines[i];
 
@@ -170,7 +159,7 @@ static int import_cold(struct import *im, struct err *e)
 	if (rc == 0)
 		rc = import_adapt(im, e);
 	if (rc == 0 && (im->args.dry_run || im->args.output))
-		import_choose_hardware(im, FEATURE_KEPT_HARDWARE);
+		import_choose_hardware(im);
 	if (rc == 0 && !im->args.dry_run)
 		rc = im->args.output ? convert(im, e) : run(im, e);
 	return rc;

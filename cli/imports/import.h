@@ -50,10 +50,9 @@ struct import {
 	char networks[MACHINES_MAX][VM_CARDS_MAX][NAME_BYTES_MAX]; /* of each VM's NICs */
 	struct import_disk disks[MACHINES_MAX][VM_DISKS_MAX];
 	struct import_placement places[MACHINES_MAX];
-	uint64_t replicas;     /* 0: the default */
-	bool keeps_sectors;    /* the cluster would give the disks larger physical sectors than they had */
-	bool is_for_old_level; /* the cluster lacks FEATURE_APPLIANCES */
-	bool is_on_node;       /* in a job: the volumes exist, and the cluster cannot be asked */
+	uint64_t replicas;  /* 0: the default */
+	bool keeps_sectors; /* the cluster would give the disks larger physical sectors than they had */
+	bool is_on_node;    /* in a job: the volumes exist, and the cluster cannot be asked */
 	/* of a QEMU host, with a single VM */
 	struct vma *backup;
 	struct part backup_file;
@@ -112,7 +111,7 @@ int import_choose_networks(struct import *im, struct err *e);
 /* import_plan.c: apply the options to the appliance. */
 int import_adapt(struct import *im, struct err *e);
 /* Once, before any documents are made. */
-void import_choose_hardware(struct import *im, uint64_t level);
+void import_choose_hardware(struct import *im);
 /* The VM documents. With @unpin, they remove the node lists and marks that import_create_volume() has set. */
 void import_documents(const struct import *im, bool unpin, struct buf *ret);
 /* The first VM as a running one, for a dry run. Exported volumes cannot be attached, so a tiny disk may stand in. */

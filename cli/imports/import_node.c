@@ -44,7 +44,7 @@ int import_on_node(struct import *im, const char *step, struct err *e)
 		rc = import_adapt(im, e);
 	if (rc < 0)
 		return rc;
-	import_choose_hardware(im, FEATURE_DIRECT_IMPORTS);
+	import_choose_hardware(im);
 	if (!is_plan)
 		return write_volumes(im, e);
 	rc = import_check_files(im, e);

@@ -92,10 +92,10 @@ int import_adapt(struct import *im, struct err *e)
 	return rc;
 }
 
-void import_choose_hardware(struct import *im, uint64_t level)
+void import_choose_hardware(struct import *im)
 {
 	for (size_t i = 0; i < im->appliance.n_machines; i++)
-		machine_choose_hardware(&im->appliance, &im->appliance.machines[i], level >= FEATURE_KEPT_HARDWARE);
+		machine_choose_hardware(&im->appliance, &im->appliance.machines[i]);
 }
 
 /* ---- documents ---- */
@@ -147,15 +147,10 @@ static void write_identity(const struct machine *m, struct buf *ret)
 		buf_printf(ret, "find-loader: true\n");
 }
 
-/* Rather no NIC than a connected one. */
 static void write_nics(const struct import *im, const struct machine *m, struct buf *ret)
 {
-	size_t n = 0;
-
 	buf_printf(ret, "networks:");
 	for (size_t i = 0; i < m->n_nics; i++) {
-		if (m->nics[i].is_unplugged && im->is_for_old_level)
-			continue;
 		buf_printf(ret, "\n- {network: \"%s\"", im->networks[index_of(im, m)][i]);
 		if (m->nics[i].mac[0])
 			buf_printf(ret, ", mac: \"%s\"", m->nics[i].mac);
@@ -166,15 +161,14 @@ static void write_nics(const struct import *im, const struct machine *m, struct 
 		if (m->nics[i].bus)
 			buf_printf(ret, ", slot: %u", (unsigned)m->nics[i].bus);
 		buf_printf(ret, "%s}", m->nics[i].is_unplugged ? ", unplugged: true" : "");
-		n++;
 	}
-	buf_printf(ret, "%s\n", n ? "" : " []");
-	if (n > 0 && m->network_boot)
+	buf_printf(ret, "%s\n", m->n_nics ? "" : " []");
+	if (m->n_nics > 0 && m->network_boot)
 		buf_printf(ret, "boot-order: [%s]\n",
 			   m->network_boot == NETWORK_BOOT_FIRST ? "network, disk" : "disk, network");
 }
 
-static void write_head(const struct import *im, const struct machine *m, bool runs, struct buf *ret)
+static void write_head(const struct machine *m, bool runs, struct buf *ret)
 {
 	char size[32];
 
@@ -182,8 +176,7 @@ static void write_head(const struct import *im, const struct machine *m, bool ru
 	buf_printf(ret, "---\nkind: vm\nname: \"%s\"\nrun: %s\nvcpus: %llu\nmemory: %s\n", m->name,
 		   runs ? "true" : "false", (unsigned long long)m->vcpus, size);
 	write_platform(m, ret);
-	if (!im->is_for_old_level)
-		write_identity(m, ret);
+	write_identity(m, ret);
 }
 
 static void write_disks(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
@@ -209,7 +202,7 @@ static void write_disks(const struct import *im, const struct machine *m, bool u
 
 static void write_machine(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
 {
-	write_head(im, m, false, ret);
+	write_head(m, false, ret);
 	write_disks(im, m, unpin, ret);
 	write_nics(im, m, ret);
 }
@@ -218,7 +211,7 @@ void import_trial_document(const struct import *im, bool has_stand_in, struct bu
 {
 	const struct machine *m = im->appliance.machines;
 
-	write_head(im, m, true, ret);
+	write_head(m, true, ret);
 	if (has_stand_in) {
 		buf_printf(ret, "disks: [{name: trial, size: 1MiB");
 		import_storage_fields(im, m, &im->disks[0][m->boot_disk], ret);

@@ -524,7 +524,7 @@ int import_warm(struct import *im, struct err *e)
 		rc = import_adapt(im, e);
 	}
 	if (rc == 0 && im->args.dry_run)
-		import_choose_hardware(im, FEATURE_KEPT_HARDWARE);
+		import_choose_hardware(im);
 	else if (rc == 0)
 		rc = move(w, e);
 	qemu_host_close(&w->host);

@@ -11,6 +11,7 @@
 #include "cli/client/follow.h"
 #include "cli/cluster/placement.h"
 #include "cli/arguments/size.h"
+#include "cli/client/release.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -23,8 +24,6 @@
 #define PULL_TIME  (3600 * USEC_PER_SEC)
 #define PULL_EVERY (3 * USEC_PER_SEC)
 
-#define LEVEL_TRIES  5
-#define LEVEL_EVERY  (200 * USEC_PER_MS)
 #define EXIT_DIFFERS 2
 
 static int read_all(FILE *f, const char *name, struct buf *ret, struct err *e)
@@ -98,7 +97,7 @@ static const char *find_digest(const void *ctx, const char *path)
 	return apply_files_digest(((const struct contents *)ctx)->files, path);
 }
 
-/* Servers of every release understand the flat shape. */
+/* The flat shape carries the contents of files. */
 static int pack_document(struct pack *p, const struct document *doc, const struct apply_file *files, struct err *e)
 {
 	const struct shape_files contents = {&(struct contents){doc, files}, find_digest, read_seed};
@@ -280,36 +279,6 @@ static int send_documents(const struct args *args, const struct document *docs, 
 	return send_request(args, &p, ret_changed, e);
 }
 
-struct level_wait {
-	uint32_t wanted, known;
-	unsigned tries;
-};
-
-static int look_at_level(struct follow *f, struct err *)
-{
-	struct level_wait *w = f->ctx;
-
-	w->known = (uint32_t)number_of(f->result, "level");
-	return w->known < w->wanted && ++w->tries < LEVEL_TRIES ? PROTO_E_NOT_YET : 0;
-}
-
-/* A new cluster reaches its feature level a moment after it has a leader. */
-static int wait_for_level(const struct args *args, uint32_t level, uint32_t *known, struct err *e)
-{
-	struct level_wait w = {.wanted = level, .known = *known};
-	struct follow f = {.args = args,
-			   .method = "status",
-			   .params = ARGS(ARG_BOOL("level_only", true)),
-			   .look = look_at_level,
-			   .ctx = &w,
-			   .every = LEVEL_EVERY,
-			   .outage_max = FOLLOW_OUTAGE_NONE};
-	int rc = *known < level ? cli_follow(&f, e) : 0;
-
-	*known = w.known;
-	return rc == PROTO_E_NOT_YET ? 0 : rc;
-}
-
 /* The level of a kind's name is that of the kind itself. */
 static bool is_introduced_at(const struct kind *k, uint32_t level)
 {
@@ -322,16 +291,14 @@ static bool is_introduced_at(const struct kind *k, uint32_t level)
 /* An older release would silently ignore the fields that it does not support. */
 static int check_level(const struct args *args, const struct document *docs, size_t n, struct err *e)
 {
-	uint32_t known = 0;
-	int rc = 0;
+	int known = release_check(args, e), rc = known < 0 ? known : 0;
 
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		const char *field = "";
 		uint32_t level = kind_level(docs[i].kind, docs[i].spec, &field);
 		bool is_new_kind = is_introduced_at(docs[i].kind, level);
 
-		rc = wait_for_level(args, level, &known, e);
-		if (rc == 0 && known < level)
+		if ((uint32_t)known < level)
 			rc = err_set(e, PROTO_E_CONFLICT,
 				     "%s: %s cannot be %s yet: it requires cluster feature level %u; upgrade all nodes "
 				     "and wait for the rollback window to close (kedge status)",
@@ -401,16 +368,10 @@ static int apply_directory(const struct args *args, bool as_source, bool *ret_ch
 {
 	char below[PATH_BYTES_MAX], repository[PATH_BYTES_MAX];
 	struct buf bundle = {0}, params = {0};
-	uint32_t level = 0;
 	struct pack p;
-	int rc = wait_for_level(args, FEATURE_GITOPS, &level, e);
 
-	if (rc < 0)
-		return rc;
-	if (level < FEATURE_GITOPS)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "a directory requires cluster feature level %d: name a file, or upgrade all nodes",
-			       FEATURE_GITOPS);
+	if (release_check(args, e) < 0)
+		return e->code;
 	if (cli_read_directory(args->file, &bundle, below, e) < 0)
 		return PROTO_E_INVALID;
 	ask_begin(&p, &params);

@@ -10,7 +10,7 @@ void print_plan(const struct msgpack_object *result, bool dry_run);
 /* Only its effects, except the restarts that the changes have shown. */
 void print_effects(const struct msgpack_object *result);
 
-/* Print a @result of apply with `objects`, which has the health of each. An older cluster does not report that. */
+/* Print a @result of apply with `objects`, which has the health of each. */
 void print_json_with_health(const struct args *args, const struct msgpack_object *result);
 /* Warn of its VMs that waiting does not help, except for what print_plan() and the wait have reported. */
 void warn_of_health(const struct args *args, const struct msgpack_object *result, bool has_waited);

@@ -102,18 +102,11 @@ static int plan_deletion(const struct args *args, const char *kind, struct err *
 	int rc = ask_call(args, ASK_DRY_RUN, "delete", ARGS(ARG_STR("kind", kind), ARG_STR("name", args->words[1])),
 			  &answer, e);
 
-	if (rc == PROTO_E_UNKNOWN_METHOD) /* earlier releases check less */
-		rc = ask_call(args, ASK_READ, "resource.impact",
-			      ARGS(ARG_STR("kind", kind), ARG_STR("name", args->words[1])), &answer, e);
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {
 		(void)printf("%s %s: would be deleted\n", kind, args->words[1]);
 		print_effects(answer.result);
-	} else if (rc == PROTO_E_UNKNOWN_METHOD) {
-		(void)err_set(e, rc,
-			      "%s '%s' was not deleted: a node's release is too old for --dry-run; upgrade all nodes",
-			      kind, args->words[1]);
 	}
 	rpc_free(&answer);
 	return rc;
@@ -127,8 +120,6 @@ static int confirm_deletion(const struct args *args, const char *kind, struct er
 
 	if (rc == 0)
 		rc = confirm_plan(args, answer.result, args->words[1], e);
-	else if (rc == PROTO_E_UNKNOWN_METHOD)
-		rc = confirm_on_terminal(args, args->words[1], e);
 	rpc_free(&answer);
 	return rc;
 }

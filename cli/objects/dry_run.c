@@ -15,17 +15,12 @@
 
 int dry_run_ask(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
-	bool is_apply = strcmp(method, "resource.apply") == 0; /* every release that has it has its parameter */
+	bool is_apply = strcmp(method, "resource.apply") == 0; /* it has a parameter for that */
 	char name[NAME_BYTES_MAX];
-	int rc;
 
 	(void)snprintf(name, sizeof name, "%s%s", is_apply ? "" : "dry_run.", method);
 	call_pack(p, ARGS(ARG_IF(is_apply, ARG_BOOL("dry_run", true)), ARG_NEW_SESSION));
-	rc = ask_within(args, name, p, TIMEOUT, ret, e);
-	if (rc == PROTO_E_UNKNOWN_METHOD)
-		(void)err_set(e, rc,
-			      "nothing was changed: a node's release is too old for --dry-run; upgrade all nodes");
-	return rc;
+	return ask_within(args, name, p, TIMEOUT, ret, e);
 }
 
 static bool is_blocked(const struct msgpack_object *result)

@@ -6,6 +6,7 @@
 #include "cli/client/follow.h"
 #include "cli/arguments/size.h"
 #include "cli/output/times.h"
+#include "cli/client/release.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -64,9 +65,7 @@ static int ask_events(const struct args *args, const struct reader *r, struct rp
 			  ret, e);
 
 	if (rc == 0 && (r->kind || r->period.since || r->period.until) && !unpack_key(ret->result, "selection"))
-		return err_set(e, PROTO_E_CONFLICT,
-			       "events: the leader cannot select by object or time; upgrade all nodes to 0.9.4, "
-			       "or omit the selection");
+		return release_refuse(e);
 	return rc;
 }
 

@@ -18,7 +18,7 @@ static void print_documents(const struct msgpack_object *documents)
 	}
 }
 
-/* Adds the kind's name to @denied if the caller cannot read it. An older cluster lacks some kinds. */
+/* Adds the kind's name to @denied if the caller cannot read it. The previous release may lack the kind. */
 static int add_kind(const struct args *args, const char *kind, struct pack *all, struct buf *denied, struct err *e)
 {
 	struct rpc_answer answer = {0};

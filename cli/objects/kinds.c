@@ -41,11 +41,6 @@ int ask_all_pages(const struct args *args, const char *method, const char *kind,
 		const struct msgpack_object *items;
 
 		rc = ask_page(args, method, kind, after, args->n_labels ? args->labels[0] : NULL, &page, e);
-		if (rc == PROTO_E_INVALID && args->n_labels) { /* earlier releases cannot filter */
-			rpc_free(&page);
-			*e = (struct err){0};
-			rc = ask_page(args, method, kind, after, NULL, &page, e);
-		}
 		items = unpack_key(page.result, key);
 		for (size_t i = 0; unpack_at(items, i); i++)
 			if (labels_match(args, unpack_key(unpack_at(items, i), "spec")))

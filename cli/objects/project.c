@@ -2,6 +2,7 @@
  * kedge project ls and show, the option --project, and the column PROJECT. */
 #include "cli/command.h"
 #include "cli/arguments/size.h"
+#include "cli/client/release.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,34 +13,12 @@ static const struct {
 	bool is_bytes;
 } quotas[] = {{"vms", false}, {"vcpus", false}, {"memory", true}, {"disk", true}};
 
-/* Earlier releases ignore parameters that they do not know. */
-static int check_level(const struct args *args, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	struct args plain = *args;
-	int rc;
-
-	plain.project = NULL;
-	rc = ask_call(&plain, ASK_READ, "status", NULL, &answer, e);
-	if (rc == 0 && number_of(answer.result, "level") < FEATURE_PROJECTS)
-		rc = err_set(
-			e, PROTO_E_CONFLICT,
-			"--project requires cluster feature level %d: upgrade all nodes, and wait until the rollback "
-			"window has ended (kedge status)",
-			FEATURE_PROJECTS);
-	rpc_free(&answer);
-	return rc;
-}
-
 int project_pack(const struct args *args, struct pack *p, struct err *e)
 {
-	static bool is_checked;
-
 	if (!args->project)
 		return 0;
-	if (!is_checked && check_level(args, e) < 0)
+	if (release_check(args, e) < 0)
 		return e->code;
-	is_checked = true;
 	pack_kv_str(p, "project", args->project);
 	return 0;
 }

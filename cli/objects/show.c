@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that show: status, nodes, VMs. */
+#include "base/version.h"
 #include "cli/command.h"
 
 #include "cli/vms/inside.h"
@@ -425,8 +426,11 @@ static void print_status(const struct args *args, const struct msgpack_object *s
 		(void)printf("This node has no lease or is catching up. The following may be out of date.\n");
 	(void)printf("\n");
 	print_nodes(unpack_key(s, "nodes"), "  ");
-	(void)printf("\n");
-	print_vms(unpack_key(s, "vms"), "  ");
+	if (number_of(s, "level") >= CLUSTER_LEVEL_LOWEST ||
+	    unpack_count(unpack_key(s, "vms")) > 0) { /* else unknown */
+		(void)printf("\n");
+		print_vms(unpack_key(s, "vms"), "  ");
+	}
 	if (unpack_count(unpack_key(s, "volumes")) > 0) {
 		(void)printf("\n");
 		print_volumes(unpack_key(s, "volumes"), "  ");

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What QEMU's guest agent does inside a VM: `kedge vm exec`, and what `kedge vm show` tells of the guest on a node
- * before 0.11. Its words are JSON, which nodes only hand on. */
+ * What QEMU's guest agent does inside a VM: `kedge vm exec`. Its words are JSON, which nodes only hand on. */
 #include "cli/vms/exec.h"
 
 #include "base/backoff.h"
 #include "base/codec.h"
 #include "cli/vms/exec_session.h"
 #include "cli/client/follow.h"
-#include "cli/arguments/size.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -186,47 +184,4 @@ int exec_entry_point(const struct args *args, struct err *e)
 			return err_set(e, PROTO_E_INVALID, "--env must be NAME=VALUE, in UTF-8");
 		}
 	return run_words(args, json_pack("{s:b, s:o}", "entrypoint", 1, "env", variables), e);
-}
-
-/* ---- what the guest is ---- */
-
-/* The guest may say anything. */
-static const char *name_in(const json_t *of, const char *key, char ret[CELL_BYTES])
-{
-	const char *text = json_string_value(json_object_get(of, key));
-
-	(void)snprintf(ret, CELL_BYTES, "%s", text ? text : "unknown");
-	return text_plain(ret);
-}
-
-static void print_file_system(const json_t *fs)
-{
-	const json_t *used = json_object_get(fs, "used-bytes"), *total = json_object_get(fs, "total-bytes");
-	char used_text[32], total_text[32], at[CELL_BYTES];
-
-	if (!used || !total)
-		return;
-	size_format((uint64_t)json_integer_value(used), used_text, sizeof used_text);
-	size_format((uint64_t)json_integer_value(total), total_text, sizeof total_text);
-	(void)printf("%-15s %s: %s of %s used\n", "file system", name_in(fs, "mountpoint", at), used_text, total_text);
-}
-
-void print_inside_unsampled(const struct args *args)
-{
-	json_t *os = NULL, *systems = NULL;
-	char name[CELL_BYTES];
-	struct err e = {0};
-	struct guest g;
-
-	if (guest_open(&g, args, &e) == 0)
-		os = ask_guest(&g, "guest-get-osinfo", NULL, &e);
-	if (os) {
-		(void)printf("%-15s %s\n", "os", name_in(os, "pretty-name", name));
-		systems = ask_guest(&g, "guest-get-fsinfo", NULL, &e);
-	}
-	for (size_t i = 0; i < json_array_size(systems); i++)
-		print_file_system(json_array_get(systems, i));
-	json_decref(os);
-	json_decref(systems);
-	(void)net_client_close(g.client);
 }

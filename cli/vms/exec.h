@@ -18,9 +18,6 @@ json_t *ask_guest(const struct guest *g, const char *command, json_t *arguments,
 /* Run the words of @args from the second one on, and print the output. Returns the exit code, or a negative error. */
 int guest_run(const struct guest *g, const struct args *args, struct err *e);
 
-/* What print_inside() prints, from the guest's agent. Nothing if it does not respond. */
-void print_inside_unsampled(const struct args *args);
-
 /* As `kedge vm exec` for a container, but the words follow its entry point, and may be missing. */
 int exec_entry_point(const struct args *args, struct err *e);
 

@@ -133,9 +133,7 @@ int repair_begin(const struct args *args, const struct guest *g, const struct ms
 	if (rc < 0)
 		repair.vm = NULL;
 	if (rc < 0)
-		return rc == PROTO_E_UNKNOWN_METHOD || (rc == PROTO_E_CONFLICT && has_text(vm, "state", "running"))
-			       ? 1
-			       : rc;
+		return rc;
 	if (!is_in_repair(vm))
 		(void)fprintf(stderr, "vm %s is %s, and boots without its program meanwhile\n", g->vm,
 			      has_text(vm, "want", "stopped") ? "stopped" : "crashing");

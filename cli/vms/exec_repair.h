@@ -7,7 +7,7 @@
 
 /* Whether @vm, from vm.show, has no program that stays up long enough for a command. */
 bool repair_is_needed(const struct msgpack_object *vm);
-/* Returns once the container responds. 1: the cluster is too old for that. Call repair_end() in any case. */
+/* Returns once the container responds. Call repair_end() in any case. */
 [[nodiscard]] int repair_begin(const struct args *args, const struct guest *g, const struct msgpack_object *vm,
 			       struct err *e);
 /* Call it often. Without a repair, these do nothing. */

@@ -3,7 +3,6 @@
 #include "cli/vms/inside.h"
 
 #include "base/date.h"
-#include "cli/vms/exec.h"
 #include "cli/arguments/size.h"
 #include "cli/output/times.h"
 
@@ -39,9 +38,8 @@ void print_inside(const struct args *args, const char *vm)
 	uint64_t memory;
 	usec_t sampled;
 
-	if (ask_call(args, ASK_READ, "vm.inside", ARGS(ARG_STR("name", vm), ARG_BOOL("fresh", true)), &answer,
-		     &(struct err){0}) < 0)
-		print_inside_unsampled(args);
+	(void)ask_call(args, ASK_READ, "vm.inside", ARGS(ARG_STR("name", vm), ARG_BOOL("fresh", true)), &answer,
+		       &(struct err){0});
 	inside = answer.result;
 	memory = number_of(inside, "memory_bytes");
 	if (text_of(inside, "os", text, sizeof text)[0])

@@ -85,20 +85,14 @@ static int follow(const struct args *args, uint64_t id, struct err *e)
 static int request(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	uint64_t seconds;
-	int rc;
 
 	if (args->cancel && (args->to || args->deadline))
 		return err_set(e, PROTO_E_INVALID, "vm move: --cancel cannot be combined with --to or --deadline");
 	if (parse_deadline(args, &seconds, e) < 0)
 		return e->code;
-	rc = ask_call(args, ASK_CHANGE, args->cancel ? "vm.cancel_move" : "vm.move",
-		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("to", args->to), ARG_DEADLINE(seconds)), answer, e);
-	if (rc == PROTO_E_UNKNOWN_METHOD)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "live migration requires cluster feature level %d; upgrade all nodes and wait for the "
-			       "end of the rollback window",
-			       FEATURE_MIGRATION);
-	return rc;
+	return ask_call(args, ASK_CHANGE, args->cancel ? "vm.cancel_move" : "vm.move",
+			ARGS(ARG_STR("name", args->words[0]), ARG_STR("to", args->to), ARG_DEADLINE(seconds)), answer,
+			e);
 }
 
 int command_vm_move(const struct args *args, struct err *e)

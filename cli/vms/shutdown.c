@@ -4,13 +4,12 @@
 
 #include "cli/feature.h"
 #include "cli/arguments/size.h"
+#include "cli/client/release.h"
 
 int shutdown_parse_timeout(const struct args *args, struct arg *ret, struct err *e)
 {
 	const char *text = option_value(args, "--shutdown-timeout");
-	struct rpc_answer status = {0};
 	uint64_t seconds;
-	int rc;
 
 	if (!text)
 		return 0;
@@ -20,13 +19,7 @@ int shutdown_parse_timeout(const struct args *args, struct arg *ret, struct err 
 		return err_set(e, PROTO_E_INVALID,
 			       "--shutdown-timeout: invalid duration '%.40s': use a value such as 30s or 20m", text);
 	*ret = ARG_U64("shutdown_timeout_sec", seconds);
-	rc = ask_call(args, ASK_READ, "status", ARGS(ARG_BOOL("level_only", true)), &status, e);
-	if (rc == 0 && number_of(status.result, "level") < FEATURE_SHUTDOWN_TIMEOUT) /* it may be ignored */
-		rc = err_set(e, PROTO_E_CONFLICT,
-			     "--shutdown-timeout requires cluster feature level %d; upgrade all nodes",
-			     FEATURE_SHUTDOWN_TIMEOUT);
-	rpc_free(&status);
-	return rc;
+	return release_check(args, e) < 0 ? e->code : 0; /* an old cluster would ignore the parameter */
 }
 
 void shutdown_allow_for(const struct args *args, const struct msgpack_object *status, usec_t *allowance)

@@ -107,10 +107,8 @@ int download_in_cluster(const struct args *args, uint64_t copies, struct rpc_ans
 	if (rc < 0 || !prefers_cluster(args))
 		return rc < 0 ? rc : DOWNLOAD_BY_CLIENT;
 	rc = start(args, copies, id, e);
-	if (!requires_cluster(args) &&
-	    (rc == PROTO_E_DENIED || rc == PROTO_E_UNKNOWN_METHOD || rc == PROTO_E_CONFLICT)) {
-		print_warning("downloading on this machine: a download by the cluster requires %s",
-			      rc == PROTO_E_DENIED ? "the admin role" : "a completed upgrade");
+	if (!requires_cluster(args) && rc == PROTO_E_DENIED) {
+		print_warning("downloading on this machine: a download by the cluster requires the admin role");
 		return DOWNLOAD_BY_CLIENT;
 	}
 	if (rc == 0 && args->detach)

@@ -52,7 +52,7 @@ void fuzz_begin(void)
 
 static void check_machine(struct appliance *a, struct machine *m)
 {
-	machine_choose_hardware(a, m, true);
+	machine_choose_hardware(a, m);
 	CHECK(machine_devices(m));
 	CHECK(name_is_valid(m->name) && m->n_disks > 0 && m->memory > 0 && m->vcpus > 0);
 	for (size_t i = 0; i < m->n_disks; i++)
