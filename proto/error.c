@@ -52,7 +52,7 @@ int proto_error_exit(int code)
 	return i < 0 ? 1 : errors[i].exit_code;
 }
 
-/* An empty key is nil, because an absent one stands for an earlier release. */
+/* An empty key is nil. */
 void proto_error_pack(struct pack *p, int code, const char *text, const struct err_keys *keys)
 {
 	pack_map(p);
@@ -92,35 +92,19 @@ struct err_keys proto_error_guess(int code, const char *text)
 	return e.keys;
 }
 
-static int read_code_and_text(const struct msgpack_object *error, char ret[TEXT_BYTES_MAX])
-{
-	int64_t code = PROTO_E_INTERNAL;
-
-	(void)unpack_i64(unpack_key(error, "code"), &code);
-	if (!unpack_str(unpack_key(error, "text"), ret, TEXT_BYTES_MAX))
-		text_fit(ret, TEXT_BYTES_MAX, proto_error_text((int)code));
-	return (int)code;
-}
-
-struct err_keys proto_error_keys(const struct msgpack_object *error)
-{
-	char text[TEXT_BYTES_MAX];
-	struct err_keys keys = {0};
-
-	if (!unpack_key(error, "detail"))
-		return proto_error_guess(read_code_and_text(error, text), text);
-	(void)unpack_str(unpack_key(error, "detail"), keys.detail, sizeof keys.detail);
-	(void)unpack_str(unpack_key(error, "field"), keys.field, sizeof keys.field);
-	return keys;
-}
-
 int proto_error_read(const struct msgpack_object *error, struct err *e)
 {
+	int64_t code = PROTO_E_INTERNAL;
 	char text[TEXT_BYTES_MAX];
-	int code = read_code_and_text(error, text);
 
-	(void)err_set(e, code, "%s", text);
-	if (e)
-		e->keys = proto_error_keys(error);
-	return code;
+	(void)unpack_i64(unpack_key(error, "code"), &code);
+	if (!unpack_str(unpack_key(error, "text"), text, sizeof text))
+		text_fit(text, sizeof text, proto_error_text((int)code));
+	(void)err_set(e, (int)code, "%s", text);
+	if (e) {
+		e->keys = (struct err_keys){0};
+		(void)unpack_str(unpack_key(error, "detail"), e->keys.detail, sizeof e->keys.detail);
+		(void)unpack_str(unpack_key(error, "field"), e->keys.field, sizeof e->keys.field);
+	}
+	return (int)code;
 }

@@ -45,9 +45,6 @@ void proto_error_pack(struct pack *p, int code, const char *text, const struct e
 /* [any] Set @e, which may be NULL, from such a map, and return the code. */
 int proto_error_read(const struct msgpack_object *error, struct err *e);
 
-/* [any] The keys of such a map. */
-struct err_keys proto_error_keys(const struct msgpack_object *error);
-
 /* [any] Add DETAIL_REFERENCE and @field to the error that is there, and return @code. */
 int proto_error_reference(struct err *e, int code, const char *field);
 

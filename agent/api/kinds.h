@@ -48,7 +48,6 @@ struct kind_ops {
 	const struct kind *kind;
 	struct access access;
 	uint32_t limit;           /* objects in a cluster */
-	uint32_t limit_10;        /* below FEATURE_AUTOMATION, if that is lower */
 	bool is_planned_last;     /* it depends on what other kinds allocate in the same request */
 	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
 	bool outlasts_grant;      /* its author could use it to keep a temporary role: only permanent admins write it */
@@ -84,8 +83,7 @@ struct kind_ops {
 	 * and that names no lost node. NULL: @old is such a status. */
 	void (*restore_status)(const void *spec, const struct msgpack_object *old, struct buf *ret);
 
-	/* The rest is for the kinds that predate FEATURE_RESOURCES. */
-	uint32_t legacy_level; /* from this level on, COMMAND_SPEC can store it */
+	/* The rest is for the kinds that have their own tables in the store. */
 	int (*plan)(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
 		    struct change *c, struct err *e);
 	bool (*load)(struct api *api, const char *name, void *ret);

@@ -63,7 +63,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_NODE_QUARANTINED] = {
 		.code = "node-quarantined", .legacy_key = "restored", .severity = ALERT_WARNING,
 		.cause = "The node's data directory was restored from a backup or copied, or its "
-			 "[Raft log is damaged](../guides/recovery.md#damaged-raft-log). The node is readmitted "
+			 "[Raft log is damaged](../guides/recovery-raft-log.md). The node is readmitted "
 			 "automatically while the others have a quorum; after a copy, all nodes may have to be up. "
 			 "If the text names `kedge node fence-ack`, first make sure that the original machine is "
 			 "off. See [membership](../internals/members.md).",
@@ -134,7 +134,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_AGENT_CRASHING] = {
 		.code = "agent-crashing", .severity = ALERT_CRITICAL,
-		.cause = "The node's kedged has [crashed three times in a row](../guides/recovery.md#repeated-crashes). "
+		.cause = "The node's kedged has [crashed three times in a row](../guides/recovery-crashes.md). "
 			 "This indicates a bug in Kedge, or faulty hardware.",
 		.remedy = "report the backtraces in `journalctl -u kedged` on NAME; `kedge recover` will not help",
 	},
@@ -223,12 +223,12 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_NODE_FLAPPING] = {
 		.code = "node-flapping", .severity = ALERT_WARNING,
-		.cause = "The node has reached the placement policy's [`flap-limit`](../guides/placement.md#flapping-nodes).",
+		.cause = "The node has reached the placement policy's [`flap-limit`](placement.md#flapping-nodes).",
 		.remedy = "check the power supply and the network of NAME",
 	},
 	[ALERT_NODE_FAILS_VMS] = {
 		.code = "node-fails-vms", .severity = ALERT_WARNING,
-		.cause = "A VM failed repeatedly on the node, and runs on another. Failovers [avoid the node](../guides/placement.md#failing-nodes) until a VM has started on it.",
+		.cause = "A VM failed repeatedly on the node, and runs on another. Failovers [avoid the node](placement.md#failing-nodes) until a VM has started on it.",
 		.remedy = "repair QEMU or the hardware, then test it: `kedge vm move VM --to NAME`",
 	},
 	[ALERT_QOS_NOT_APPLIED] = {
@@ -310,7 +310,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "replica-kept", .severity = ALERT_WARNING,
 		.cause = "The volume continued without a replica that may hold newer writes: after `kedge volume "
 			 "force`, or because its node returned late from a power loss of all replicas. That replica is "
-			 "neither used nor overwritten. It is [set aside](../guides/recovery.md#kept-replicas) and rebuilt "
+			 "neither used nor overwritten. It is [set aside](../guides/recovery-kept-replicas.md) and rebuilt "
 			 "if its pool has space for both copies.",
 		.remedy = "check the current data, and then run `kedge node discard-kept NODE`",
 		.resolved = "no longer has a kept replica",
@@ -364,7 +364,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_CERTIFICATE_EXPIRES] = {
 		.code = "certificate-expires", .severity = ALERT_WARNING,
-		.cause = "A [certificate](../guides/certificates.md#lifetimes) of a member or the local administrator was not "
+		.cause = "A [certificate](security.md#certificate-lifetimes) of a member or the local administrator was not "
 			 "renewed and expires within 30 days, the CA expires within 180 days, or a user's newest certificate "
 			 "is in the last tenth of its lifetime and expires within 14 days.",
 		.remedy = "see `kedge cert ls`",

@@ -70,7 +70,7 @@ enum {
 
 struct alert_type {
 	const char *code;             /* public and stable: monitoring matches on it */
-	const char *legacy_key;       /* the key prefix that earlier releases store for it; NULL: the code */
+	const char *legacy_key;       /* the key prefix under which it is stored; NULL: the code */
 	enum alert_severity severity; /* the usual one; @cause names the exceptions */
 	const char *cause;            /* Markdown sentences, for the reference page */
 	const char *remedy;           /* shown with the alert; NAME stands for its object */
@@ -86,7 +86,7 @@ const struct alert_type *alert_type_at(size_t i);
 /* The key that identifies the alert @code about @instance in the replicated state. */
 void alert_key(const struct alert_type *code, const char *instance, char ret[ALERT_KEY_BYTES_MAX]);
 
-/* The same for an alert with an object_kind, from FEATURE_OWNERS on. @id tells objects of the same name apart. */
+/* The same for an alert with an object_kind. @id tells objects of the same name apart. */
 void alert_key_of_object(const struct alert_type *code, const char *object, uint64_t id, const char *project,
 			 char ret[ALERT_KEY_BYTES_MAX]);
 

@@ -88,27 +88,20 @@ static bool is_known(const struct store_alert *v, size_t n, const char *key)
 	return false;
 }
 
-/* Nodes of earlier releases stop at fields that they do not know. */
 static void add(const struct command_alert *c, struct command_head *head, struct buf *bodies)
 {
-	struct message_type type = command_alert_type;
-
-	if (c->object_kind[0])
-		head->level = FEATURE_EVENT_IDS;
-	else
-		type.n_fields -= 2;
-	message_encode(&type, c, bodies);
+	message_encode(&command_alert_type, c, bodies);
 	head->bodies++;
 }
 
-static void begin(struct api *api, const struct trouble *t, struct command_head *head, struct buf *bodies)
+static void begin(const struct trouble *t, struct command_head *head, struct buf *bodies)
 {
 	struct command_alert c = {.severity = t->severity, .uid = t->uid};
 
 	memcpy(c.key, t->key, sizeof c.key);
 	memcpy(c.object, t->object, sizeof c.object);
 	text_shorten(c.text, sizeof c.text, t->begins ? t->begins : t->text);
-	if (t->object_kind && store_level(api->store) >= FEATURE_EVENT_IDS)
+	if (t->object_kind)
 		text_fit(c.object_kind, sizeof c.object_kind, t->object_kind);
 	add(&c, head, bodies);
 }
@@ -168,8 +161,8 @@ static void escalate(struct alerts *a, const struct store_alert *known, const st
 		     struct command_head *head, struct buf *bodies)
 {
 	if ((uint32_t)t->severity > known->severity && !t->is_expected &&
-	    store_level(a->api->store) >= FEATURE_ESCALATION && (changed_for(a, t->key, now) >= LASTS || t->at_once))
-		begin(a->api, t, head, bodies);
+	    (changed_for(a, t->key, now) >= LASTS || t->at_once))
+		begin(t, head, bodies);
 }
 
 static void told(void *ctx, int status, const struct store_result *result)
@@ -189,7 +182,7 @@ static void compare(struct alerts *a, usec_t now, struct command_head *head, str
 	for (size_t i = 0; i < n && head->bodies < TOLD_AT_ONCE; i++)
 		if (!v[i].is_expected && !is_known(known, n_known, v[i].key) &&
 		    (changed_for(a, v[i].key, now) >= LASTS || v[i].at_once) && !find(v, i, v[i].key))
-			begin(a->api, &v[i], head, bodies);
+			begin(&v[i], head, bodies);
 	for (size_t i = 0; i < n_known && head->bodies < TOLD_AT_ONCE; i++) {
 		const struct trouble *t = find(v, n, known[i].key);
 
@@ -205,13 +198,13 @@ static void compare(struct alerts *a, usec_t now, struct command_head *head, str
 
 void alerts_step(struct alerts *a)
 {
-	struct command_head head = {.level = 2, .wall = clock_cluster(), .actor = "leader"};
+	struct command_head head = {.wall = clock_cluster(), .actor = "leader"};
 	struct buf bodies = {0}, entry = {0};
 	usec_t now = clock_boottime();
 	/* A leader that shuts down may be gone before the next regular look. */
 	bool is_due = now >= a->next_look || a->was_draining != node_is_draining(a->api->node);
 
-	if (a->telling || !is_due || store_level(a->api->store) < 2 || !node_leads(a->api->node))
+	if (a->telling || !is_due || !node_leads(a->api->node))
 		return;
 	a->was_draining = node_is_draining(a->api->node);
 	a->next_look = now + LOOK_EVERY;

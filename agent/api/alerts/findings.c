@@ -4,18 +4,15 @@
 
 #include <stdio.h>
 
-int method_volume_findings(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int method_volume_findings(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_volume_findings body;
 	struct message_bin command;
 
-	if (store_level(api->store) < FEATURE_DISK_HEALTH)
-		return err_set(e, PROTO_E_CONFLICT, "findings require cluster feature level %d", FEATURE_DISK_HEALTH);
 	if (!unpack_bin(unpack_key(params, "command"), &command.p, &command.n) ||
 	    message_decode(&command_volume_findings_type, command.p, command.n, &body, NULL) < 0)
 		return err_set(e, PROTO_E_INVALID, "malformed findings");
 	change_add(c, &command_volume_findings_type, &body);
-	change_require_level(c, FEATURE_DISK_HEALTH);
 	return 0;
 }
 

@@ -33,7 +33,7 @@ static bool is_unchanged(struct api *api, const struct store_volume *v, const st
 	usec_t used = last_use(api, v);
 
 	return used && used < since && !v->filling && v->primary_since <= r->seal.synced_epoch &&
-	       store_level(api->store) >= FEATURE_HARDWARE_4 && store_volume_rewound_at(api->store, v->id) < used;
+	       store_volume_rewound_at(api->store, v->id) < used;
 }
 
 struct outdated outdated_replica(struct api *api, const struct store_volume *v, const struct store_replica *r)

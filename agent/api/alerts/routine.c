@@ -54,8 +54,7 @@ bool routine_drain_is_unrecorded(struct api *api)
 
 	if (store_node(api->store, api->self, &self) && store_node_is_off(&self))
 		return false;
-	return node_is_draining(api->node) && store_level(api->store) >= FEATURE_NODE_HEALTH &&
-	       !is_recorded(api, &core_alerts[ALERT_NODE_DRAINED], api->name);
+	return node_is_draining(api->node) && !is_recorded(api, &core_alerts[ALERT_NODE_DRAINED], api->name);
 }
 
 static bool replica_is_healthy(struct api *api, const struct store_volume *volume, const struct store_replica *replica)

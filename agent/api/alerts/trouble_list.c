@@ -18,8 +18,6 @@ void trouble_set_owner(const struct trouble_list *l, struct trouble *t, uint64_t
 
 	text_fit(t->project, sizeof t->project, project);
 	alert_key(t->code, t->object, t->key);
-	if (store_level(store) < FEATURE_OWNERS)
-		return;
 	if (store_has_alert(store, t->key)) {
 		alert_project(store, t->key, t->object, recorded);
 		if (!recorded[0] || strcmp(recorded, project) == 0)

@@ -39,12 +39,20 @@
 
 /* ---- nodes ---- */
 
-/* The level outlives the link: a node that cannot be reached is down first of all. */
-static bool is_outdated(const struct api *api, node_id_t node)
+/* Returns whether it has added the alert. The level outlives the link: a node that cannot be reached is down first of
+ * all. */
+static bool add_if_outdated(struct trouble_list *l, const struct store_node *node)
 {
-	unsigned level = net_peer_level(api->net, node);
+	const struct api *api = l->api;
+	unsigned level = net_peer_level(api->net, node->node), needed = store_level_for_peers(api->store);
 
-	return level && level < store_level(api->store) && !net_peer_problem(api->net, node);
+	if (!level || level >= needed || net_peer_problem(api->net, node->node))
+		return false;
+	trouble_add(
+		l, &core_alerts[ALERT_NODE_OUTDATED], node->name,
+		"node %s runs a release that does not support cluster feature level %u; install release %s or newer",
+		node->name, needed, needed > CLUSTER_LEVEL_LOWEST ? version_own() : RELEASE_LOWEST);
+	return true;
 }
 
 static void silent_node(struct trouble_list *l, const struct store_node *node, const struct node_view *v)
@@ -54,12 +62,8 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	const char *why = net_peer_problem(api->net, node->node);
 	struct trouble *t;
 
-	if (is_outdated(api, node->node)) {
-		trouble_add(l, &core_alerts[ALERT_NODE_OUTDATED], node->name,
-			    "node %s runs a release that does not support cluster feature level %u", node->name,
-			    store_level(api->store));
+	if (add_if_outdated(l, node))
 		return;
-	}
 	if (problem) {
 		trouble_add(l, &core_alerts[ALERT_NODE_QUARANTINED], node->name, "node %s is quarantined: %s",
 			    node->name, problem);
@@ -476,18 +480,45 @@ static void find_all(struct trouble_list *l)
 	free(nodes);
 }
 
+static void add_low_level(struct trouble_list *l)
+{
+	struct trouble *t =
+		trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "", TROUBLE_LOW_LEVEL, store_level(l->api->store));
+
+	text_fit(t->remedy, sizeof t->remedy,
+		 "start the other nodes; if they are lost permanently, run `kedge recover`");
+}
+
+/* Below the lowest level, tables may be missing, so only what keeps the level from rising is reported. */
+static void find_level_obstacles(struct trouble_list *l)
+{
+	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
+	size_t n = store_nodes(l->api->store, nodes, NODES_MAX);
+
+	defects_find_alerts(l);
+	for (size_t i = 0; i < n; i++)
+		if (nodes[i].node != l->api->self)
+			(void)add_if_outdated(l, &nodes[i]);
+	free(nodes);
+}
+
 size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 {
 	struct trouble_list l = {.api = api, .quorum = quorum};
+	bool awaits_level = store_awaits_level(api->store);
 
 	if (api->out_problem(api->ctx))
 		trouble_add(&l, &core_alerts[ALERT_NODE_REJECTED], api->name, "%s", api->out_problem(api->ctx));
+	else if (awaits_level && store_node(api->store, api->self, &(struct store_node){0}))
+		add_low_level(&l);
 	else if (!quorum)
 		no_quorum_add_alert(&l);
 	else if (api->is_leader_silent)
 		trouble_add(&l, &core_alerts[ALERT_LEADER_UNRESPONSIVE], "",
 			    "the leader grants leases but is not responding to requests; VMs are unaffected");
-	if (!api->vitals.is_removed) /* its copy of the state is obsolete */
+	if (awaits_level)
+		find_level_obstacles(&l);
+	else if (!api->vitals.is_removed) /* its copy of the state is obsolete */
 		find_all(&l);
 	*ret = l.v;
 	return l.n;
@@ -537,7 +568,7 @@ static struct store_alert *as_recorded(const struct trouble *v, size_t n)
 static void pack_tolerance(struct api *api, struct pack *p)
 {
 	char text[NODE_TOLERANCE_BYTES];
-	bool is_known = node_leads(api->node) && !scope_is_member(api->caller);
+	bool is_known = node_leads(api->node) && !store_awaits_level(api->store) && !scope_is_member(api->caller);
 	enum promise_answer answer = is_known ? promise_of_cluster(api, text) : PROMISE_UNVERIFIED;
 
 	if (is_known)
@@ -549,8 +580,9 @@ static void pack_tolerance(struct api *api, struct pack *p)
 void troubles_pack(struct api *api, struct pack *p, bool quorum)
 {
 	struct store_alert *known = xcalloc(ALERTS_MAX, sizeof *known);
-	size_t n_known = store_alerts(api->store, known, ALERTS_MAX);
-	struct silences silences = silences_in_effect(api, known, n_known);
+	bool has_tables = !store_awaits_level(api->store);
+	size_t n_known = has_tables ? store_alerts(api->store, known, ALERTS_MAX) : 0;
+	struct silences silences = has_tables ? silences_in_effect(api, known, n_known) : (struct silences){0};
 	struct store_alert *shown;
 	struct trouble *v;
 	size_t found = troubles_find(api, quorum, &v), n = 0;
@@ -567,7 +599,8 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 	pack_key(p, "alerts");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		pack_alert(p, &v[i], known, n_known, &silences, alert_find_cause(api, &shown[i], shown, n));
+		pack_alert(p, &v[i], known, n_known, &silences,
+			   has_tables ? alert_find_cause(api, &shown[i], shown, n) : NULL);
 	pack_end(p);
 	silences_pack(api, &silences, p);
 	pack_tolerance(api, p);

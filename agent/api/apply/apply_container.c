@@ -120,7 +120,8 @@ static int check_files(const struct msgpack_object *doc, const struct vm_contain
 	return 0;
 }
 
-/* A client of release 0.10 gives each volume a disk of its own, which would hide the data on the shared one. */
+/* Refuses a disk of its own for a volume, which would hide the data on the shared disk. Clients before RELEASE_LOWEST
+ * send one. */
 static int check_volumes_stay(struct api *api, const struct msgpack_object *disks, const char *vm,
 			      const struct vm_container *old, struct err *e)
 {
@@ -134,7 +135,8 @@ static int check_volumes_stay(struct api *api, const struct msgpack_object *disk
 				return err_set_in(
 					e, PROTO_E_CONFLICT, "disks",
 					"a new disk '%s' would hide the volume of that name on " CONTAINER_DATA_DISK
-					"; upgrade the kedge command, or choose another name",
+					"; choose another name, or upgrade the kedge command to release " RELEASE_LOWEST
+					" or newer",
 					use.volume);
 		}
 	return 0;
@@ -159,7 +161,8 @@ static int check_previous(struct api *api, const struct applying *a, const struc
 		rc = check_volumes_stay(api, unpack_key(doc, "disks"), name, &old->container, e);
 	if (rc == 0 && !a->dry_run && may_ignore_settings(api, doc, old, spec))
 		rc = err_set_in(e, PROTO_E_CONFLICT,
-				container_init_level(spec) == FEATURE_STACKS ? "container.secrets" : "container",
+				container_init_level(spec) == CONTAINER_INIT_SECRET_FILES ? "container.secrets"
+											  : "container",
 				"a setting that it has not used before needs new boot files: use kedge apply, or also "
 				"change the image");
 	free(old);
@@ -205,8 +208,7 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 	if (!root[0] || !is_own_disk(unpack_at(disks, 0), root) || !has_service_roots(c, disks))
 		return err_set(
 			e, PROTO_E_INVALID,
-			"the command line installs container images; use kedge run, kedge apply or kedge vm pull, "
-			"or finish the upgrade");
+			"the command line installs container images; use kedge run, kedge apply or kedge vm pull");
 	rc = check_mounts(api, a, name, c, disks, e);
 	return rc < 0 ? err_field(e, rc, "container.mounts")
 		      : err_field(e, check_secrets(api, &a->places, c, e), "container.secrets");

@@ -2,8 +2,6 @@
  * Decides whether a new volume is encrypted, and refuses to change that later. */
 #include "agent/api/apply/apply_encrypted.h"
 
-#include "agent/api/apply/apply_spec.h"
-
 #include <string.h>
 
 const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret)
@@ -74,8 +72,6 @@ int encrypted_create(struct api *api, const struct wanted *w, const char *id, co
 
 	if (!w->encrypted)
 		return 0;
-	if (apply_check_level(api, FEATURE_ENCRYPTION, "volume", w->name, "encrypted", where, e) < 0)
-		return err_detail(e, e->code, DETAIL_ENCRYPTION_OFF);
 	if (!store_encryption_is_active(api->store)) {
 		(void)wanted_refuse(
 			e, where, w->name, "encrypted",
@@ -86,7 +82,6 @@ int encrypted_create(struct api *api, const struct wanted *w, const char *id, co
 	memcpy(body.id, id, sizeof body.id);
 	message_encode(&command_volume_encrypt_type, &body, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, FEATURE_ENCRYPTION);
 	return 0;
 }
 

@@ -60,11 +60,10 @@ void apply_add_image(struct api *api, const struct wanted *w, const char *id, st
 /* ---- system disks ---- */
 
 /* A disk without an image, such as a restored one, may be of any version. */
-bool apply_replaces_disk(struct api *api, const struct apply_places *places, const struct wanted *w, size_t number,
+bool apply_replaces_disk(const struct apply_places *places, const struct wanted *w, size_t number,
 			 const struct store_volume *old)
 {
-	return number == 0 && places->system_disks != SYSTEM_DISKS_FIXED &&
-	       store_level(api->store) >= FEATURE_IMAGE_SOURCES && old->vm[0] && old->disk == 0 &&
+	return number == 0 && places->system_disks != SYSTEM_DISKS_FIXED && old->vm[0] && old->disk == 0 &&
 	       !unpack_key(w->doc, "volume") && w->image[0] && old->image[0] && strcmp(w->image, old->image) != 0 &&
 	       !container_is_read_once(old->name);
 }
@@ -147,7 +146,6 @@ int apply_set_disk_aside(struct api *api, struct apply_places *places, const str
 	sort_earlier(api, places, w, ret_earlier, c);
 	add_rename(old, detach.volume, c);
 	change_add(c, &command_disk_type, &detach);
-	change_require_level(c, FEATURE_IMAGE_SOURCES);
 	if (ret_earlier->id[0]) {
 		add_rename(ret_earlier, w->name, c);
 		memcpy(ret_earlier->name, w->name, sizeof w->name);

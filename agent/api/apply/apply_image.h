@@ -11,7 +11,7 @@
 void apply_add_image(struct api *api, const struct wanted *w, const char *id, struct change *c);
 
 /* Does @w, the first disk of a document, replace its volume @old? */
-bool apply_replaces_disk(struct api *api, const struct apply_places *places, const struct wanted *w, size_t number,
+bool apply_replaces_disk(const struct apply_places *places, const struct wanted *w, size_t number,
 			 const struct store_volume *old);
 /* Detach @old under another name, and let @w inherit its settings. If an earlier disk has the image of @w, it gets
  * the name, and is returned in @ret_earlier; otherwise that is zero. */

@@ -19,8 +19,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define LEVEL 2 /* of the cluster, from which on VMs have cards */
-
 static int refuse(struct err *e, const char *where, const char *vm, const char *what)
 {
 	(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': networks: %s", where, where[0] ? ": " : "", vm, what);
@@ -227,7 +225,7 @@ bool apply_has_lan(struct api *api)
 {
 	struct lan_place place;
 
-	return store_level(api->store) >= LEVEL && lan_find(api->listen, &place, NULL) == 0;
+	return lan_find(api->listen, &place, NULL) == 0;
 }
 
 static uint64_t number_of(const char *mac)
@@ -300,14 +298,6 @@ static bool is_mac_taken(struct api *api, struct apply_places *places, const cha
 	return false;
 }
 
-/* The hardware version, which determines the NIC slots, is chosen when the VM is created. */
-static bool gets_latest_hardware(struct api *api, const char *vm)
-{
-	struct store_vm row;
-
-	return store_level(api->store) >= FEATURE_GUEST_CONFIG && !store_vm(api->store, vm, &row);
-}
-
 int apply_networks(struct api *api, const struct msgpack_object *doc, struct apply_places *places, const char *where,
 		   const char *vm, bool has_lan, struct buf *ret, struct err *e)
 {
@@ -316,14 +306,14 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	char taken[REASON_BYTES_MAX];
 	struct nic_refusal refusal;
 	struct mistake m = {0};
-	bool is_latest = gets_latest_hardware(api, vm);
+	bool is_new = !store_vm(api->store, vm, &(struct store_vm){0});
 	size_t nic = 0;
 
-	if (!said && !has_lan && !is_latest)
+	if (!said && !has_lan && !is_new)
 		return 0;
 	if (kind_read_specs(&vm_kind, doc, false, &new, &m) < 0)
 		return err_field(e, refuse(e, where, vm, m.text), "%s", mistake_keys(&m, doc).field);
-	new.hardware = is_latest ? vm_hardware_latest(store_level(api->store)) : 0;
+	new.hardware = is_new ? VM_HARDWARE_LATEST : 0; /* chosen once, because it determines the NIC slots */
 	if (!said && has_lan) {
 		new.n_networks = 1;
 		(void)snprintf(new.networks[0].network, sizeof new.networks[0].network, LAN);

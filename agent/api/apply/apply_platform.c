@@ -17,16 +17,13 @@
 
 /* ---- detection ---- */
 
-void apply_image_needs_uefi(struct api *api, const char *image, struct change *c)
+void apply_image_needs_uefi(const char *image, struct change *c)
 {
 	struct command_image_uefi body = {0};
 
-	if (store_level(api->store) < FEATURE_PLATFORM)
-		return;
 	text_fit(body.name, sizeof body.name, image);
 	message_encode(&command_image_uefi_type, &body, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, FEATURE_PLATFORM);
 }
 
 void apply_detect_firmware(struct api *api, const struct msgpack_object *doc, const char *vm, struct buf *ret)
@@ -87,19 +84,14 @@ static size_t count_guest_disks(const struct msgpack_object *doc, bool is_uefi)
 	return is_uefi && strcmp(name, FIRMWARE_DISK) == 0 ? n - 1 : n;
 }
 
-static int check_ports(struct api *api, const struct vm_spec *spec, size_t used, struct err *e)
+static int check_ports(const struct vm_spec *spec, size_t used, struct err *e)
 {
-	bool is_legacy = strcmp(spec->devices, "legacy") == 0;
-	bool has_one_controller =
-		strcmp(spec->devices, "compatible") == 0 && store_level(api->store) < FEATURE_KEPT_HARDWARE;
-
-	if (is_legacy ? used <= VM_IDE_PORTS : !has_one_controller || used <= VM_SATA_PORTS)
+	if (strcmp(spec->devices, "legacy") != 0 || used <= VM_IDE_PORTS)
 		return 0;
 	return err_set_in(
 		e, PROTO_E_INVALID, "devices",
-		"devices: %s allows at most %d disks and CD-ROM drives together%s; remove some, or use virtio",
-		spec->devices, is_legacy ? VM_IDE_PORTS : VM_SATA_PORTS,
-		is_legacy ? "" : " until the cluster has feature level 21");
+		"devices: legacy allows at most %d disks and CD-ROM drives together; remove some, or use virtio",
+		VM_IDE_PORTS);
 }
 
 int apply_check_platform(struct api *api, const struct msgpack_object *doc, const struct vm_spec *spec, struct err *e)
@@ -116,7 +108,7 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 		return err_set_in(e, PROTO_E_INVALID, spec->tpm ? "tpm" : "secure-boot", "%s requires firmware: uefi",
 				  spec->tpm ? "tpm" : "secure-boot");
 	if (rc == 0)
-		rc = check_ports(api, spec, count_guest_disks(doc, is_uefi) + spec->n_cdrom, e);
+		rc = check_ports(spec, count_guest_disks(doc, is_uefi) + spec->n_cdrom, e);
 	for (size_t i = 0; i < spec->n_cdrom && rc == 0; i++)
 		rc = err_field(e, check_medium(api, spec->cdrom[i], e), "cdrom.%zu", i);
 	return rc;

@@ -21,8 +21,8 @@ void apply_detect_firmware(struct api *api, const struct msgpack_object *doc, co
 bool apply_firmware_is_reused(struct api *api, const struct msgpack_object *doc, const char *vm,
 			      struct store_volume *ret);
 
-/* Record in @c that the image which @c adds needs UEFI, if the cluster feature level allows it. */
-void apply_image_needs_uefi(struct api *api, const char *image, struct change *c);
+/* Record in @c that the image which @c adds needs UEFI. */
+void apply_image_needs_uefi(const char *image, struct change *c);
 /* Whether @disk, which becomes @changed, is followed by a firmware volume. That is @ret_old, and must become @ret. */
 bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
 			    struct store_volume *ret_old, struct wanted *ret);

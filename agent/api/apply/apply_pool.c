@@ -2,7 +2,6 @@
  * Chooses the pool of a new volume, and plans the move of an existing one. */
 #include "agent/api/apply/apply_pool.h"
 
-#include "agent/api/apply/apply_spec.h"
 #include "agent/api/objects/effects.h"
 #include "proto/resource/resource.h"
 
@@ -16,8 +15,7 @@ void pool_settle(struct api *api, const struct apply_places *places, struct want
 
 static void read_preference(struct api *api, const struct apply_places *places, struct wanted *w)
 {
-	w->is_pool_optional = store_level(api->store) >= FEATURE_POOLS &&
-			      unpack_str(unpack_key(w->doc, "preferred_pool"), w->pool, sizeof w->pool);
+	w->is_pool_optional = unpack_str(unpack_key(w->doc, "preferred_pool"), w->pool, sizeof w->pool);
 	if (!w->is_pool_optional)
 		w->pool[0] = '\0';
 	pool_settle(api, places, w);
@@ -42,7 +40,7 @@ int pool_read(struct api *api, const struct apply_places *places, const char *wh
 	if (!unpack_str(value, pool, sizeof pool) || !name_is_valid(pool))
 		return wanted_refuse(e, where, w->name, "pool", "pool must be the name of a pool (kedge pool ls)");
 	text_fit(w->pool, sizeof w->pool, pool_stored(pool));
-	return w->pool[0] ? apply_check_level(api, FEATURE_POOLS, "volume", w->name, "pool", where, e) : 0;
+	return 0;
 }
 
 static void add_pool(const struct wanted *w, struct change *c)
@@ -52,7 +50,6 @@ static void add_pool(const struct wanted *w, struct change *c)
 	memcpy(body.name, w->name, sizeof body.name);
 	text_fit(body.pool, sizeof body.pool, pool_shown(w->pool));
 	change_add(c, &command_volume_pool_type, &body);
-	change_require_level(c, FEATURE_POOLS);
 }
 
 void pool_create(const struct wanted *w, struct change *c)

@@ -318,7 +318,6 @@ static int move_and_plan(struct api *api, const struct subject *s, const char *w
 
 	memcpy(move.project, a->places.project, sizeof move.project);
 	change_add(c, &command_project_move_type, &move);
-	change_require_level(c, FEATURE_PROJECTS);
 	report_move(s, move.project, &a->p);
 	changes = a->p;
 	length = a->p.out->len;

@@ -92,6 +92,8 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	int rc = unpack_count(conditions) > DOCUMENTS_MAX ? too_large(e) : 0;
 
 	c->applying = a;
+	if (conditions && !unpack_is_array(conditions))
+		rc = err_set(e, PROTO_E_INVALID, "apply: expected the array parameter 'preconditions'");
 	(void)unpack_bool(unpack_key(params, "dry_run"), &a->dry_run);
 	a->has_lan = apply_has_lan(api);
 	apply_places_begin(api, &a->places);
@@ -210,11 +212,10 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	apply_add_lost_protections(api, c, c->applying->places.effects);
 	effects_pack(&c->applying->effects, &c->applying->p);
 	pack_end(&c->applying->p);
-	if (!c->is_split &&
-	    c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
+	if (!c->is_split && c->bodies.len > APPLY_BYTES_MAX)
 		return too_large(e);
 	if (!c->applying->dry_run)
-		changed_fields_record(api, c, APPLY_BYTES_MAX / 2); /* a source adds further commands */
+		changed_fields_record(c, APPLY_BYTES_MAX / 2); /* a source adds further commands */
 	/* The nodes' files include the CA key, which would outlast a role grant or a login. */
 	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
 		     ? 0

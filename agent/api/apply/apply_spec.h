@@ -7,16 +7,10 @@
 
 #include "proto/resource/resource.h"
 
-#define DISK_VOLUME "'volume' of a disk"
-
 /* [loop] Refuse what only @level knows while the cluster is below it: @field of the "vm" or "volume" @name, or a
  * network. 0: it may be said. */
 int apply_check_level(struct api *api, uint32_t level, const char *kind, const char *name, const char *field,
 		      const char *where, struct err *e);
-
-/* [loop] May the request go to @leader? One of the release before would drop what it does not know: then a PROTO_E_*.
- */
-int apply_check_leader(struct api *api, node_id_t leader, const struct msgpack_object *params, struct err *e);
 
 /* [loop] The fields of @doc, a @k, that stand in the table. The body goes to @c, behind that of the VM or volume @name
  * itself. @ret_changed: is there anything to do? 0 or a PROTO_E_*. */

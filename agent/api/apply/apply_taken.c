@@ -4,7 +4,6 @@
 #include "agent/api/apply/apply_container.h"
 
 #include "agent/api/apply/apply_platform.h"
-#include "agent/api/apply/apply_spec.h"
 #include "base/derive.h"
 #include "store/vms/deleted.h"
 
@@ -107,8 +106,6 @@ int apply_find_given(struct api *api, const struct apply_places *places, const c
 {
 	struct store_volume old;
 
-	if (apply_check_level(api, 2, "volume", name, DISK_VOLUME, where, e) < 0)
-		return e->code;
 	if (apply_new_volume(places, name)) {
 		*ret_size = apply_new_volume(places, name)->size;
 		return 0;

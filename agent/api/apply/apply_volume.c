@@ -359,7 +359,7 @@ static int apply_disk(struct api *api, const struct wanted *w, const char *where
 	}
 	if (old.vm[0] && (strcmp(old.vm, vm) != 0 || old.disk == VM_ATTACHED_DISK))
 		return apply_refuse_used(api, &old, where, e);
-	if (apply_replaces_disk(api, places, w, number, &old))
+	if (apply_replaces_disk(places, w, number, &old))
 		return replace_disk(api, w, where, &old, beside, places, c, e);
 	rc = old.vm[0] ? 0 : apply_give(places, w->name, where, e);
 	if (rc == 0)
@@ -471,7 +471,6 @@ static void record_names(struct api *api, const struct msgpack_object *disks, si
 		add_body(c, &command_resource_own_type,
 			 &(struct command_resource_own){resource_key("volume", names[i].volume),
 							.status = {status.data, status.len}});
-		change_require_level(c, FEATURE_DISK_NAMES);
 		buf_free(&status);
 	}
 }
@@ -516,8 +515,6 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 
 	if (has_firmware < 0)
 		return has_firmware;
-	if (n > VM_DISKS_MAX_10 && apply_check_level(api, FEATURE_AUTOMATION, "vm", vm, "a ninth disk", where, e) < 0)
-		return e->code;
 	encrypted_imply(api, vm, w, n, has_firmware);
 	rc = err_field(e, hotplug_check_list(api, vm, w, n, where, e), "disks");
 	if (rc == 0)
@@ -526,7 +523,7 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 		rc = apply_each_disk(api, w, n, has_firmware, where, vm, places, c, e);
 	if (rc == 0)
 		rc = err_field(e, detach_rest(api, where, vm, w, n, places, c, e), "disks");
-	if (rc == 0 && store_level(api->store) >= FEATURE_DISK_NAMES)
+	if (rc == 0)
 		record_names(api, disks, n - (size_t)has_firmware, vm, c);
 	*ret_changed = c->n_bodies > before;
 	return rc;

@@ -116,18 +116,16 @@ static void add_event(const struct msgpack_object *object, const char *title, co
 	(void)unpack_str(unpack_key(object, "kind"), event.key.kind, sizeof event.key.kind);
 	(void)unpack_str(unpack_key(object, "name"), event.key.name, sizeof event.key.name);
 	change_add(c, &command_resource_event_type, &event);
-	change_require_level(c, FEATURE_VM_SETS);
 }
 
 /* Nobody reads the result of a source or a rollout, so warnings become events too. */
-void changed_fields_record(struct api *api, struct change *c, size_t bytes_max)
+void changed_fields_record(struct change *c, size_t bytes_max)
 {
 	const struct msgpack_object *item;
 	char text[ANSWER_BYTES_MAX];
 	struct unpack u = {0};
 
-	if (c->n_bodies == 0 || store_level(api->store) < FEATURE_VM_SETS ||
-	    unpack_open(&u, c->result.data, c->result.len) < 0)
+	if (c->n_bodies == 0 || unpack_open(&u, c->result.data, c->result.len) < 0)
 		return;
 	for (size_t i = 0; (item = unpack_at(unpack_key(u.root, "changes"), i)); i++) {
 		text[0] = '\0';

@@ -9,6 +9,6 @@
 void changed_fields_add(const struct msgpack_object *change, char *list, size_t size);
 /* [loop] Add an event for each object that the planned @c updates and for each warning, as far as @bytes_max of its
  * commands allow. */
-void changed_fields_record(struct api *api, struct change *c, size_t bytes_max);
+void changed_fields_record(struct change *c, size_t bytes_max);
 
 #endif

@@ -7,17 +7,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-void declared_record(struct api *api, const struct msgpack_object *params, struct change *c)
+void declared_record(const struct msgpack_object *params, struct change *c)
 {
 	struct command_image_declaration body = {0};
 
-	if (store_level(api->store) < FEATURE_DOCKER_RULES ||
-	    !unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest) ||
+	if (!unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest) ||
 	    !unpack_str(unpack_key(params, "volumes"), body.volumes, sizeof body.volumes))
 		return;
 	(void)unpack_bool(unpack_key(params, "has_check"), &body.has_check);
 	change_add(c, &command_image_declaration_type, &body);
-	change_require_level(c, FEATURE_DOCKER_RULES);
 }
 
 bool declared_by_root(struct store *store, const char *vm, const struct vm_container *c,

@@ -7,7 +7,7 @@
 #include "store/volumes/declaration.h"
 
 /* Add the command for the declaration in the parameters of image.add, if there is one. */
-void declared_record(struct api *api, const struct msgpack_object *params, struct change *c);
+void declared_record(const struct msgpack_object *params, struct change *c);
 /* That of a container's root disk. False: it is not known. */
 bool declared_by_root(struct store *store, const char *vm, const struct vm_container *c,
 		      struct command_image_declaration *ret);

@@ -191,21 +191,20 @@ static void add_ipv4(const char *text, struct buf *ret)
 /* A managed network shares no segment. */
 static void list_taken(const struct claim *c, struct buf *ret)
 {
-	bool is_global = store_level(c->api->store) < FEATURE_ROUTER_VMS;
 	struct apply_places *places = c->places;
 
 	nic_index_load_assigned(&places->existing, c->api);
 	for (size_t i = 0; i < places->existing.n_assigned; i++) {
 		const struct lan_given *other = &places->existing.assigned[i];
 
-		if (!is_global && strcmp(other->network, c->nic.network) != 0)
+		if (strcmp(other->network, c->nic.network) != 0)
 			continue;
 		add_ipv4(other->address, ret);
 		for (size_t k = 0; k < LAN_EXTRA_MAX && other->extra[k][0]; k++)
 			add_ipv4(other->extra[k], ret);
 	}
 	for (const struct apply_address *a = places->addresses; a < places->addresses + places->n_addresses; a++)
-		if (!a->address.ip.is_v6 && (is_global || strcmp(places->networks[a->network], c->nic.network) == 0))
+		if (!a->address.ip.is_v6 && strcmp(places->networks[a->network], c->nic.network) == 0)
 			buf_append(ret, &(uint32_t){lan_prefix_ipv4(&a->address)}, sizeof(uint32_t));
 }
 

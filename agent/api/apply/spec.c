@@ -16,7 +16,6 @@
 #include <string.h>
 
 #define REPLICAS_USUAL 2
-#define CARDS_LEVEL    2            /* of the cluster, from which on VMs have them */
 #define TOLD_BYTES_MAX (256u << 10) /* of an answer; what is behind that is applied and not told */
 
 /* How the table `specs` calls it: a disk is a volume. */
@@ -264,7 +263,7 @@ static void tell_disk_names(struct api *api, const struct store_vm *old, const s
 	size_t n;
 	const struct store_volume *disks = node_disks(api->node, old, &n);
 
-	n = store_level(api->store) >= FEATURE_DISK_NAMES ? store_disk_names(api->store, disks, n, names) : 0;
+	n = store_disk_names(api->store, disks, n, names);
 	for (size_t i = 0; i < n; i++) {
 		if (strcmp(names[i].name, from->disks[i].name) == 0)
 			continue;
@@ -428,9 +427,9 @@ bool spec_load_vm(struct api *api, const char *name, void *ret)
 }
 
 /* A new VM whose file omits `networks` would get a NIC in the lan. */
-void spec_amend_vm(struct api *api, const void *spec, struct buf *text)
+void spec_amend_vm(struct api *, const void *spec, struct buf *text)
 {
-	if (((const struct vm_spec *)spec)->n_networks == 0 && store_level(api->store) >= CARDS_LEVEL)
+	if (((const struct vm_spec *)spec)->n_networks == 0)
 		buf_printf(text, "networks: []\n");
 }
 

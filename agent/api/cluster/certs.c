@@ -13,7 +13,7 @@
 #define ID_DIGITS     (NET_KEY_ID_BYTES - 1)
 #define ID_DIGITS_MIN 8
 #define ROOT          "root"
-#define PEM(help)     "certificate", PARAM_STRING, help, .level = FEATURE_PKI
+#define PEM(text)     "certificate", PARAM_STRING, .help = text
 
 const struct param params_cert_record[] = {
 	{PEM("a user's PEM certificate that was just issued"), .required = true},
@@ -21,20 +21,20 @@ const struct param params_cert_record[] = {
 };
 
 const struct param params_cert_revoke[] = {
-	{"id", PARAM_STRING, "the ID of one certificate, or at least 8 digits of a listed one", .level = FEATURE_PKI},
-	{"name", PARAM_STRING, "revoke all existing certificates with this name, listed or not", .level = FEATURE_PKI},
+	{"id", PARAM_STRING, .help = "the ID of one certificate, or at least 8 digits of a listed one"},
+	{"name", PARAM_STRING, .help = "revoke all existing certificates with this name, listed or not"},
 	{PEM("a PEM certificate, listed or not")},
 	{0},
 };
 
 const struct param params_cert_rotate[] = {
-	{"confirm", PARAM_BOOLEAN, "must be true", .required = true, .level = FEATURE_PKI},
+	{"confirm", PARAM_BOOLEAN, "must be true", .required = true},
 	{"force", PARAM_BOOLEAN, .help = "proceed although members are down"},
 	{0},
 };
 
 const struct param params_cert_pin[] = {
-	{"name", PARAM_STRING, "the member's name", .required = true, .level = FEATURE_PKI},
+	{"name", PARAM_STRING, "the member's name", .required = true},
 	{PEM("its node.crt"), .required = true},
 	{0},
 };
@@ -145,7 +145,6 @@ int method_cert_record(struct api *api, const struct msgpack_object *params, str
 	if (read_user(api, params, &body, e) < 0)
 		return PROTO_E_INVALID;
 	change_add(c, &command_cert_record_type, &body);
-	change_require_level(c, strcmp(body.role, role_name(NET_ROLE_AUDITOR)) == 0 ? FEATURE_AUDITORS : FEATURE_PKI);
 	return 0;
 }
 
@@ -215,7 +214,6 @@ int method_cert_revoke(struct api *api, const struct msgpack_object *params, str
 	if (rc < 0)
 		return rc;
 	change_add(c, &command_cert_revoke_type, &body);
-	change_require_level(c, FEATURE_PKI);
 	pack_map(&out);
 	pack_kv_str(&out, "id", name ? NULL : body.cert.id);
 	pack_kv_str(&out, "name", body.cert.name);
@@ -229,7 +227,6 @@ static void add_record(const struct store_pki *record, const char *event, struct
 {
 	pki_encode_command(record, event, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, FEATURE_PKI);
 }
 
 /* A stolen node that is still a member would get the new key, so the administrator must vouch for absent ones. */

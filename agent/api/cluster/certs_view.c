@@ -85,7 +85,7 @@ static bool is_local_admin(const struct store_pki *record, const char *id)
 	return false;
 }
 
-int method_cert_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
+int method_cert_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	static const char *const phases[PKI_PHASES] = {"complete", "replacing", "waiting"};
 	struct store_node nodes[NODES_MAX];
@@ -93,11 +93,6 @@ int method_cert_list(struct api *api, const struct msgpack_object *, struct pack
 	struct store_certificate *rows;
 	struct store_pki record;
 
-	if (store_level(api->store) < FEATURE_PKI)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "cert.list requires cluster feature level %d: upgrade all nodes, and wait until the "
-			       "rollback window has ended (kedge status)",
-			       FEATURE_PKI);
 	store_pki(api->store, &record);
 	pack_map(out);
 	pack_key(out, "ca");

@@ -25,7 +25,7 @@ struct join {
 	char token[40];
 	struct buf request;        /* for the certificate, PEM */
 	uint64_t node;             /* its number */
-	char name[NAME_BYTES_MAX]; /* "": the leader runs an older release */
+	char name[NAME_BYTES_MAX];
 	char role[16];
 	char cluster_name[NAME_BYTES_MAX];
 	char recovery_public_key[REASON_BYTES_MAX]; /* "": the cluster is not encrypted */
@@ -170,13 +170,22 @@ static void add_node(struct join *j, const struct msgpack_object *asked)
 		    added, j);
 }
 
-/* The first release does not say what it knows. */
 static bool knows_level(const struct join *j, const struct msgpack_object *asked)
 {
-	uint64_t level = 1;
+	uint64_t level = 0;
 
 	(void)unpack_u64(unpack_key(asked, "level"), &level);
-	return level >= store_level(j->ctl->api->store);
+	return level >= CLUSTER_LEVEL_LOWEST && level >= store_level(j->ctl->api->store);
+}
+
+static void refuse_release(struct join *j)
+{
+	char text[ANSWER_BYTES_MAX];
+
+	(void)snprintf(text, sizeof text,
+		       "the cluster runs a newer release; install release %s or newer on this machine, then join",
+		       store_level(j->ctl->api->store) > CLUSTER_LEVEL_LOWEST ? version_own() : RELEASE_LOWEST);
+	refuse(j, PROTO_E_CONFLICT, text);
 }
 
 static void take_request(struct join *j, size_t n)
@@ -201,8 +210,7 @@ static void take_request(struct join *j, size_t n)
 		   (strcmp(ca, j->ctl->api->ca_fingerprint) != 0 && !net_token_is_seed(j->token))) {
 		refuse(j, PROTO_E_DENIED, "the token was issued for a different cluster CA");
 	} else if (!knows_level(j, asked)) {
-		refuse(j, PROTO_E_CONFLICT,
-		       "the cluster runs a newer release; upgrade Kedge on this machine, then join");
+		refuse_release(j);
 	} else if (j->ctl->api->ca_key->len == 0) {
 		refuse(j, PROTO_E_CONFLICT, "this node has no CA key; join through another node");
 	} else {

@@ -61,9 +61,9 @@ static int may_force(struct api *api, const struct store_volume *v, node_id_t no
 	return is_up(api, node) ? 0 : err_set(e, PROTO_E_CONFLICT, "volume '%s': that node is down", v->name);
 }
 
-static void report(struct api *api, struct command_volume_report body, struct change *c)
+static void report(struct command_volume_report body, struct change *c)
 {
-	add_body(c, command_volume_report_at(store_level(api->store)), &body);
+	add_body(c, &command_volume_report_type, &body);
 }
 
 static void take_back(const struct store_volume *v, const struct store_replica *r, struct change *c)
@@ -85,28 +85,28 @@ static uint32_t prepare(struct api *api, const struct store_volume *v, const str
 
 	if (r->leaving) {
 		take_back(v, r, c);
-		report(api, store_report_for(v, r, s.incarnation), c);
+		report(store_report_for(v, r, s.incarnation), c);
 	}
 	if (s.broken && r->in_sync && r->replica[0]) {
 		struct command_volume_report lost = store_report_for(v, r, random_u64() | 2);
 
 		lost.replica[0] = '\0';
-		report(api, lost, c);
+		report(lost, c);
 		return v->epoch + (r->node != v->primary);
 	}
 	if (node_replica_is_kept(r) && s.incarnation)
-		report(api, store_report_for(v, r, s.incarnation), c);
+		report(store_report_for(v, r, s.incarnation), c);
 	return v->epoch;
 }
 
 /* What was in sync until now may be the better one. */
-static void keep_others(struct api *api, const struct store_volume *v, node_id_t node, struct change *c)
+static void keep_others(const struct store_volume *v, node_id_t node, struct change *c)
 {
 	for (size_t i = 0; i < v->n_members; i++) {
 		const struct store_replica *r = &v->members[i];
 
 		if (r->node != node && r->in_sync && !r->lost && !r->leaving && r->incarnation)
-			report(api, store_report_for(v, r, NODE_KEPT), c);
+			report(store_report_for(v, r, NODE_KEPT), c);
 	}
 }
 
@@ -123,7 +123,7 @@ void outdated_plan_force(struct api *api, const struct store_volume *v, node_id_
 		       : s.need && !s.leads ? "forced, although its replica was half resynced"
 					    : "forced; replicas that may be newer are kept");
 	add_body(c, &command_volume_takeover_type, &body);
-	keep_others(api, v, node, c);
+	keep_others(v, node, c);
 }
 
 /* @node leads since FORCE, and that was right. Returns how many others are given up. */

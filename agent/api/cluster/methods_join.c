@@ -23,12 +23,11 @@ int method_token_add(struct api *api, const struct msgpack_object *params, const
 		return err_set(e, PROTO_E_INVALID, "token: replacing '%s' requires --role %s", old.name, old.role);
 	memcpy(replace.token, token->id, sizeof replace.token);
 	change_add(c, &command_token_replace_type, &replace);
-	change_require_level(c, FEATURE_MEMBERS);
 	return method_check_dead_node(api, &old, e);
 }
 
 /* Leases count voters by ID, so an ID stays unused until Raft has forgotten its previous node. */
-static int choose_number(struct api *api, uint32_t *ret, struct change *c, struct err *e)
+static int choose_number(struct api *api, uint32_t *ret, struct err *e)
 {
 	struct store_cluster cluster;
 	struct consensus_view raft;
@@ -37,9 +36,8 @@ static int choose_number(struct api *api, uint32_t *ret, struct change *c, struc
 
 	store_cluster(api->store, &cluster);
 	*ret = cluster.node_max + 1;
-	if (*ret <= NODES_MAX || store_level(api->store) < FEATURE_MEMBERS)
+	if (*ret <= NODES_MAX)
 		return 0;
-	change_require_level(c, FEATURE_MEMBERS);
 	consensus_view(api->consensus, &raft);
 	for (size_t i = 0; i < raft.n_members; i++)
 		in_raft |= node_set_of(raft.members[i].node);
@@ -64,7 +62,6 @@ static int replace_node(struct api *api, uint32_t number, const struct command_n
 	change_add(c, &command_node_replace_type, &body);
 	FEATURES_WITH (nodes.admit)
 		(*f)->nodes.admit(api, &body.add, c);
-	change_require_level(c, FEATURE_MEMBERS);
 	return method_check_dead_node(api, &old, e);
 }
 
@@ -86,10 +83,10 @@ int method_node_add(struct api *api, const struct msgpack_object *params, struct
 	    !store_token(api->store, body.token, clock_cluster(), &token))
 		return err_set(e, PROTO_E_DENIED, "join: the token is unknown, used or expired");
 	memcpy(body.role, token.role, sizeof body.role);
-	rc = witness_check_member_address(api, body.address, strcmp(body.role, "witness") == 0, e);
+	rc = witness_check_member_address(body.address, strcmp(body.role, "witness") == 0, e);
 	if (rc < 0)
 		return err_wrap(e, rc, "join");
-	rc = choose_number(api, &body.node, c, e);
+	rc = choose_number(api, &body.node, e);
 	if (rc < 0)
 		return rc;
 	replaced = store_token_replaces(api->store, body.token);

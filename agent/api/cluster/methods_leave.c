@@ -9,7 +9,7 @@
 #include <string.h>
 
 const struct param params_evacuate[] = {
-	{"name", PARAM_STRING, .help = "the node's name", .required = true, .level = FEATURE_MEMBERS},
+	{"name", PARAM_STRING, .help = "the node's name", .required = true},
 	{"cancel", PARAM_BOOLEAN, .help = "let the node store data again"},
 	{0},
 };
@@ -148,7 +148,7 @@ static int check_obstacles(const struct removal *r, struct err *e)
 	const struct store_volume *volumes = node_volumes(r->api->node, &n_volumes);
 	const char *name = r->node->name;
 
-	if (store_level(r->api->store) < FEATURE_MEMBERS || strcmp(r->node->role, "witness") == 0)
+	if (strcmp(r->node->role, "witness") == 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "node '%s' is up; stop kedged on it and wait until it is reported down", name);
 	if (r->others == 0)
@@ -254,7 +254,6 @@ int method_node_evacuate(struct api *api, const struct msgpack_object *params, s
 	memcpy(body.name, node.name, sizeof body.name);
 	(void)unpack_bool(unpack_key(params, "cancel"), &body.cancel);
 	change_add(c, &command_node_leave_type, &body);
-	change_require_level(c, FEATURE_MEMBERS);
 	r = survey(api, &node);
 	return body.cancel ? 0 : check_obstacles(&r, e);
 }

@@ -166,8 +166,7 @@ static int get_address(struct api *api, const struct msgpack_object *params, uin
 {
 	if (!unpack_str(unpack_key(params, "address"), ret, ADDRESS_BYTES_MAX) || net_address_is_all(ret))
 		ret[0] = '\0';
-	return witness_check_member_address(api, ret,
-					    node >= 1 && node <= NODES_MAX && witness_is(api, (node_id_t)node), e);
+	return witness_check_member_address(ret, node >= 1 && node <= NODES_MAX && witness_is(api, (node_id_t)node), e);
 }
 
 /* From a node that has a link with it. */
@@ -189,7 +188,6 @@ int method_node_moved(struct api *api, const struct msgpack_object *params, stru
 	body.node = (uint32_t)node;
 	message_encode(&command_node_address_type, &body, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, 3);
 	return 0;
 }
 
@@ -270,18 +268,14 @@ int method_node_undrain(struct api *api, const struct msgpack_object *params, st
 	return drain(api, false, out);
 }
 
-/* Below the required level the event is dropped; the node has logged it. */
-int method_node_event(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int method_node_event(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_node_event body = {0};
 
 	if (!unpack_str(unpack_key(params, "name"), body.name, sizeof body.name) ||
 	    !unpack_str(unpack_key(params, "text"), body.text, sizeof body.text))
 		return err_set(e, PROTO_E_INVALID, "the request requires name and text");
-	if (store_level(api->store) < FEATURE_NODE_HEALTH)
-		return 0;
 	message_encode(&command_node_event_type, &body, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, FEATURE_NODE_HEALTH);
 	return 0;
 }

@@ -87,11 +87,6 @@ static int check(struct api *api, struct err *e)
 		return err_set(
 			e, PROTO_E_CONFLICT,
 			"recover: the cluster has a quorum; to remove a dead node, run `kedge node remove NODE`");
-	if (self->level < FEATURE_MEMBERS)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "recover: this requires cluster feature level %d, but the cluster has %u; see \"Loss of "
-			       "a majority\" in the recovery guide",
-			       FEATURE_MEMBERS, self->level);
 	if (!self_has_lost_quorum(self))
 		return err_set(e, PROTO_E_NOT_YET,
 			       "recover: this node has just started or had a leader; try again in a few seconds");

@@ -27,7 +27,7 @@ int method_token_create(struct api *api, const struct msgpack_object *params, st
 	uint8_t secret[32];
 
 	(void)unpack_u64(unpack_key(params, "expires_sec"), &seconds);
-	if (witness_token_role(api, params, body.role, c, e) < 0)
+	if (witness_token_role(params, body.role, e) < 0)
 		return e->code;
 	if (seconds < 1 || seconds > TOKEN_SECONDS_MAX)
 		return err_set(e, PROTO_E_INVALID, "token: the lifetime must be from 1 s to %d days",

@@ -12,7 +12,7 @@
 
 #define SHUTDOWN_SEC_USUAL 300
 
-#define CONFIRM "confirm", PARAM_BOOLEAN, "must be true", .required = true, .level = FEATURE_POWER
+#define CONFIRM "confirm", PARAM_BOOLEAN, "must be true", .required = true
 #define FORCE   "force", PARAM_BOOLEAN, .help = "proceed although VMs, exports or the quorum are interrupted"
 #define EACH    "deadline_sec", PARAM_INTEGER, .help = "the time for each node to be drained, back and in sync (3600)"
 
@@ -32,14 +32,14 @@ const struct param params_site_reboot[] = {
 };
 
 const struct param params_node_reboot[] = {
-	{"name", PARAM_STRING, "the node's name", .required = true, .level = FEATURE_POWER},
+	{"name", PARAM_STRING, "the node's name", .required = true},
 	{FORCE},
 	{EACH},
 	{0},
 };
 
 const struct param params_node_shutdown[] = {
-	{"name", PARAM_STRING, "the node's name", .required = true, .level = FEATURE_HOST_SETUP},
+	{"name", PARAM_STRING, "the node's name", .required = true},
 	{FORCE},
 	{"deadline_sec", PARAM_INTEGER, .help = "the time for the node to be drained and off (3600)"},
 	{0},
@@ -198,7 +198,6 @@ static void add_change(const struct power_change *next, struct change *c)
 {
 	power_encode(next, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, FEATURE_POWER);
 }
 
 static void set_event(struct api *api, const char *what, struct power_change *next)
@@ -339,8 +338,6 @@ static int reboot(struct api *api, const struct msgpack_object *params, uint64_t
 	power_reboot_begin(api->power, nodes, duration, force, &next);
 	next.record.id = request_id(params);
 	next.record.stays_off = stays_off;
-	if (stays_off)
-		change_require_level(c, FEATURE_HOST_SETUP);
 	set_event(api, what, &next);
 	add_change(&next, c);
 	pack_reboot(next.record.id, &problems, c);

@@ -11,17 +11,6 @@ const struct param params_timing[] = {
 	{0},
 };
 
-static int require_level(struct api *api, const char *what, struct change *c, struct err *e)
-{
-	if (store_level(api->store) < FEATURE_WITNESS)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "%s requires cluster feature level %d; upgrade all nodes and wait for the end of the "
-			       "rollback window (kedge status)",
-			       what, FEATURE_WITNESS);
-	change_require_level(c, FEATURE_WITNESS);
-	return 0;
-}
-
 int method_timing_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	uint32_t state = store_timing(api->store).state;
@@ -40,7 +29,7 @@ int method_timing_show(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-int method_timing_set(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int method_timing_set(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct timing *t;
 	char name[16] = "";
@@ -51,17 +40,16 @@ int method_timing_set(struct api *api, const struct msgpack_object *params, stru
 		return err_set(e, PROTO_E_INVALID, "unknown timing profile: use lan or wan");
 	change_add(c, &command_timing_type,
 		   &(struct command_timing){.state = t == &timing_wan ? TIMING_WAN : TIMING_LEAVING_WAN});
-	return require_level(api, "changing the timing profile", c, e);
+	return 0;
 }
 
-int witness_token_role(struct api *api, const struct msgpack_object *params, char ret[16], struct change *c,
-		       struct err *e)
+int witness_token_role(const struct msgpack_object *params, char ret[16], struct err *e)
 {
 	const struct msgpack_object *role = unpack_key(params, "role");
 
 	if (role && (!unpack_str(role, ret, 16) || (strcmp(ret, "node") != 0 && strcmp(ret, "witness") != 0)))
 		return err_set(e, PROTO_E_INVALID, "token: the role must be node or witness");
-	return strcmp(ret, "witness") == 0 ? require_level(api, "a witness", c, e) : 0;
+	return 0;
 }
 
 bool witness_is(struct api *api, node_id_t node)
@@ -71,17 +59,11 @@ bool witness_is(struct api *api, node_id_t node)
 	return store_node(api->store, node, &row) && store_node_is_witness(&row);
 }
 
-int witness_check_member_address(struct api *api, const char *address, bool is_witness, struct err *e)
+int witness_check_member_address(const char *address, bool is_witness, struct err *e)
 {
 	if (net_address_check(address, NULL) == 0)
 		return 0;
 	if (!is_witness || !net_address_is_name(address))
 		return err_set(e, PROTO_E_INVALID, "the address must be IP:PORT%s", is_witness ? " or NAME:PORT" : "");
-	if (store_level(api->store) < FEATURE_WITNESS_NAMES)
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"a DNS name for the witness requires cluster feature level %d; use its IP address until the "
-			"upgrade is complete",
-			FEATURE_WITNESS_NAMES);
 	return 0;
 }

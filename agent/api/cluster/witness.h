@@ -21,13 +21,12 @@ int method_timing_set(struct api *api, const struct msgpack_object *params, stru
 /* clang-format on */
 
 /* Read the parameter `role` of a join token into @ret, which holds the default. */
-[[nodiscard]] int witness_token_role(struct api *api, const struct msgpack_object *params, char ret[16],
-				     struct change *c, struct err *e);
+[[nodiscard]] int witness_token_role(const struct msgpack_object *params, char ret[16], struct err *e);
 
 /* Is @node the cluster's witness? */
 bool witness_is(struct api *api, node_id_t node);
 
 /* Check the address of a member, which may be a DNS name if @is_witness. */
-[[nodiscard]] int witness_check_member_address(struct api *api, const char *address, bool is_witness, struct err *e);
+[[nodiscard]] int witness_check_member_address(const char *address, bool is_witness, struct err *e);
 
 #endif

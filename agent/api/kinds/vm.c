@@ -50,11 +50,10 @@ static const struct store_volume *find_removed_disk(struct api *api, const struc
 	return NULL;
 }
 
-/* Its node compares the guest with the definition once a second. One of an older release reports only differences. */
+/* Its node compares the guest with the definition once a second. */
 static void judge_guest(struct api *api, const struct store_vm *vm, struct readiness *r)
 {
 	const struct peer_wait report = node_report_of(api->node, vm->owner, vm->spec.name);
-	bool is_detailed = vm->owner == api->self || net_peer_level(api->net, vm->owner) >= FEATURE_AUTOMATION;
 	const struct store_volume *detaching = find_removed_disk(api, vm);
 
 	if (vm->end_gen >= vm->gen) {
@@ -64,7 +63,7 @@ static void judge_guest(struct api *api, const struct store_vm *vm, struct readi
 	} else if (detaching) {
 		readiness_wait(r, NEEDS_NOTHING, "waiting for its guest to release the removed disk %s",
 			       detaching->name);
-	} else if (is_detailed && (report.gen != vm->gen || report.compared != r->revision)) {
+	} else if (report.gen != vm->gen || report.compared != r->revision) {
 		readiness_wait(r, NEEDS_NOTHING, "waiting for its node's report");
 	} else if (report.pending & PENDING_DISK) {
 		readiness_wait(r, NEEDS_NOTHING, "waiting for a disk to be copied to its node and plugged in");
@@ -74,7 +73,7 @@ static void judge_guest(struct api *api, const struct store_vm *vm, struct readi
 	} else if (report.check == HEALTH_CRASHED) {
 		readiness_fail(r, NEEDS_NOTHING, "unhealthy by its health check (kedge vm logs)");
 		r->in_effect = r->revision;
-	} else if (is_detailed && report.check != HEALTH_PASSED) {
+	} else if (report.check != HEALTH_PASSED) {
 		readiness_wait(r, report.check == HEALTH_UNAVAILABLE ? NEEDS_OTHERS : NEEDS_NOTHING, "waiting for %s",
 			       report.check == HEALTH_SKIPPED ? "its guest to run" : "ha.check to pass");
 		r->in_effect = r->revision;

@@ -36,14 +36,14 @@ void node_report_keep(struct node_report *r, struct message_bin packed, usec_t r
 		r->received = received;
 }
 
-void node_report_broadcast(struct api *api, uint32_t level, const struct buf *frame)
+void node_report_broadcast(struct api *api, const struct buf *frame)
 {
 	struct store_node hosts[NODES_MAX];
 
 	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
 		node_id_t to = hosts[i].node;
 
-		if (to != api->self && net_peer_is_up(api->net, to) && net_peer_level(api->net, to) >= level &&
+		if (to != api->self && net_peer_is_up(api->net, to) &&
 		    net_peer_send(api->net, to, frame->data, frame->len) < 0)
 			log_debug("dropped a report for node %u", to);
 	}
@@ -151,7 +151,6 @@ bool controller_propose(struct api *api, const struct resource_key *key, struct 
 	bool is_proposed = false;
 
 	if (c->n_bodies > 0) {
-		change_require_level(c, FEATURE_VM_SETS);
 		head.level = c->level;
 		(void)name_derive(head.actor, sizeof head.actor, "%s:%s", key->kind, key->name);
 		command_begin(&head, &entry);

@@ -22,8 +22,8 @@ struct controllers {
 
 void node_report_keep(struct node_report *r, struct message_bin packed, usec_t received); /* copies @packed */
 void node_report_forget(struct node_report *r);
-/* Send @frame to each other host that is connected and supports @level. It may be dropped. */
-void node_report_broadcast(struct api *api, uint32_t level, const struct buf *frame);
+/* Send @frame to each other host that is connected. It may be dropped. */
+void node_report_broadcast(struct api *api, const struct buf *frame);
 
 /* The value of @section.@name in the report that @node sent to this leader. NULL: none is recent. */
 const struct msgpack_object *controller_report(struct api *api, node_id_t node, const char *section, const char *name);

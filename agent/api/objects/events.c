@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The method `events`. Earlier releases ignore the parameters that select, so the result repeats the selection. */
+ * The method `events`. Its result repeats the selection. */
 #include "agent/api/objects/events.h"
 
 #include "agent/api/alerts/alert_codes.h"

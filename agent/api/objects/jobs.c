@@ -3,7 +3,6 @@
 #include "agent/api/objects/jobs.h"
 
 #include "agent/api/apply/apply_platform.h"
-#include "agent/api/apply/apply_spec.h"
 #include "agent/api/requests/scope.h"
 #include "store/volumes/declaration.h"
 #include "store/volumes/successor.h"
@@ -53,7 +52,6 @@ static void add_command(struct change *c, const char *id, const struct message_t
 
 	message_encode(type, body, &c->bodies);
 	c->n_bodies++;
-	change_require_level(c, FEATURE_RESOURCES);
 	pack_map(&p);
 	pack_kv_str(&p, "id", id);
 	pack_end(&p);
@@ -107,8 +105,6 @@ int method_image_download(struct api *api, const struct msgpack_object *params, 
 
 	if (read_name(params, job.object, e) < 0)
 		return PROTO_E_INVALID;
-	if (apply_check_level(api, FEATURE_RESOURCES, "image", job.object, "url", "", e) < 0)
-		return PROTO_E_CONFLICT;
 	if (!unpack_str(unpack_key(params, "url"), spec.url, sizeof spec.url) ||
 	    !jobs_summarize_url(spec.url, job.summary))
 		return err_set(e, PROTO_E_INVALID, "expected an HTTP or HTTPS URL without spaces, of at most %d bytes",
@@ -214,7 +210,7 @@ int method_job_cancel(struct api *api, const struct msgpack_object *params, stru
 {
 	struct command_job_update update = {.action = JOB_CANCEL};
 	struct store_job job;
-	int rc = find_job(api, params, &job, e); /* there is none below the feature level */
+	int rc = find_job(api, params, &job, e);
 
 	if (rc < 0)
 		return rc;
@@ -240,7 +236,7 @@ int method_job_progress(struct api *api, const struct msgpack_object *params, st
 }
 
 /* The effect is encoded again, because a command that nodes cannot decode would stop them. */
-static int add_effect(struct api *api, const struct message_bin *effect, struct change *c, struct err *e)
+static int add_effect(const struct message_bin *effect, struct change *c, struct err *e)
 {
 	struct command_image_declaration declaration;
 	struct command_image_uefi uefi;
@@ -256,16 +252,14 @@ static int add_effect(struct api *api, const struct message_bin *effect, struct 
 			add = next;
 			change_add(c, &command_image_add_type, &add);
 		} else if (message_decode(&command_image_uefi_type, p, n, &uefi, &used) == 0) {
-			apply_image_needs_uefi(api, add.name, c);
+			apply_image_needs_uefi(add.name, c);
 		} else if (message_decode(&command_image_declaration_type, p, n, &declaration, &used) == 0) {
 			memcpy(declaration.digest, add.digest, sizeof add.digest);
 			change_add(c, &command_image_declaration_type, &declaration);
-			change_require_level(c, FEATURE_DOCKER_RULES);
 		} else if (message_decode(&command_resource_put_type, p, n, &put, &used) == 0) {
 			change_add(c, &command_resource_put_type, &put);
 		} else if (message_decode(&command_successor_end_type, p, n, &successor, &used) == 0) {
 			change_add(c, &command_successor_end_type, &successor);
-			change_require_level(c, FEATURE_ENCRYPT_NEW);
 		} else {
 			return err_set(e, PROTO_E_INVALID, "the leader does not support the result of this job");
 		}
@@ -292,5 +286,5 @@ int method_job_finish(struct api *api, const struct msgpack_object *params, stru
 	add_command(c, job.id, &command_job_update_type, &update);
 	if (effect.n > 0 && store_project_of(api->store, "job", job.id, project))
 		scope_enter(api, project, c);
-	return effect.n > 0 ? add_effect(api, &effect, c, e) : 0;
+	return effect.n > 0 ? add_effect(&effect, c, e) : 0;
 }

@@ -13,7 +13,7 @@ void member_status_pack(const struct member_status *status, struct buf *ret)
 {
 	struct message_type type = member_status_type;
 
-	type.n_fields -= !status->drain_since; /* FEATURE_SET_DRAINS */
+	type.n_fields -= !status->drain_since; /* stored only during a drain */
 	store_status_pack(&type, status, ret);
 }
 

@@ -38,7 +38,6 @@ int method_vm_observed(struct api *api, const struct msgpack_object *params, str
 		body.at = body.at ? time_between(body.at, sent) : 0;
 		change_add(c, &command_vm_observed_type, &body);
 	}
-	change_require_level(c, FEATURE_INTERRUPTIONS);
 	return 0;
 }
 

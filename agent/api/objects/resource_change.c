@@ -178,7 +178,7 @@ static int prepare(const struct kind_ops *ops, struct plan *plan, const struct m
 
 	/* Networks allow such changes while they are unused, and check that themselves. A set replaces its members. */
 	if (merge(ops, plan, doc, ret_changed, &m) < 0 ||
-	    (plan->old && !ops->legacy_level && !ops->kind->sample_vm && check_immutable(plan, &m) < 0))
+	    (plan->old && ops != &network_ops && !ops->kind->sample_vm && check_immutable(plan, &m) < 0))
 		return mistake_report(&m, doc,
 				      plan->is_denied    ? PROTO_E_DENIED
 				      : plan->awaits_job ? PROTO_E_NOT_YET
@@ -192,17 +192,6 @@ static int prepare(const struct kind_ops *ops, struct plan *plan, const struct m
 	return collect_references(ops, plan, e);
 }
 
-/* An empty @spec deletes the object. */
-static void add_legacy(const struct kind_ops *ops, const char *name, struct message_bin spec, struct change *c)
-{
-	struct command_spec body = {.spec = spec};
-
-	(void)snprintf(body.kind, sizeof body.kind, "%s", ops->kind->name);
-	(void)snprintf(body.name, sizeof body.name, "%s", name);
-	change_add(c, &command_spec_type, &body);
-	change_require_level(c, ops->legacy_level);
-}
-
 static void add_put(const struct kind_ops *ops, const struct plan *plan, struct change *c)
 {
 	struct command_resource_put body = {
@@ -210,21 +199,15 @@ static void add_put(const struct kind_ops *ops, const struct plan *plan, struct 
 		.spec = {plan->packed.data, plan->packed.len},
 		.secret = {plan->secret.data, plan->secret.len},
 		.refs = {plan->refs.data, plan->refs.len},
-		.limit = ops->limit_10 && store_level(plan->api->store) < FEATURE_AUTOMATION ? ops->limit_10
-											     : ops->limit,
+		.limit = ops->limit,
 	};
 	struct store_resource row;
 
 	change_require_level(c, plan->level);
-	if (store_level(plan->api->store) < FEATURE_RESOURCES) {
-		add_legacy(ops, plan->name, body.spec, c);
-		return;
-	}
 	(void)store_resource(plan->api->store, body.key.kind, body.key.name, &row);
 	memcpy(body.project, plan->places->project, sizeof body.project);
 	body.owner = row.owner;
 	change_add(c, &command_resource_put_type, &body);
-	change_require_level(c, FEATURE_RESOURCES);
 	if (ops->accompany)
 		ops->accompany(plan, c);
 }
@@ -253,7 +236,6 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 			    .request = c->applying,
 			    .spec = spec,
 			    .places = &c->applying->places,
-			    .level = ops->legacy_level ? ops->legacy_level : FEATURE_RESOURCES,
 			    .feature = k->article};
 	bool changed = false;
 	int rc;
@@ -323,12 +305,11 @@ int resource_expect(struct api *api, const struct msgpack_object *condition, boo
 	if (!unpack_u64(unpack_key(condition, "revision"), &body.revision))
 		return err_set(e, PROTO_E_INVALID,
 			       "a precondition is {kind, name, revision}, with an integer revision");
-	if (dry_run || store_level(api->store) < FEATURE_RESOURCES)
+	if (dry_run)
 		store_check_revision(api->store, &body, &result);
 	if (result.code < 0)
 		return err_detail(e, err_set(e, result.code, "%s", result.text), store_result_keys(&result)->detail);
 	change_add(c, &command_resource_expect_type, &body);
-	change_require_level(c, FEATURE_RESOURCES);
 	return 0;
 }
 
@@ -363,24 +344,18 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 {
 	struct command_resource_delete body;
 	const struct kind_ops *ops = read_key(api, params, VERB_DELETE, &body.key, e);
-	uint32_t level = store_level(api->store);
 
 	if (!ops || (unpack_key(params, "revision") && resource_expect(api, params, false, c, e) < 0))
 		return e->code;
 	if (ops->remove) {
 		ops->remove(body.key.name, c);
-	} else if (level >= FEATURE_RESOURCES) {
+	} else {
 		if (ops->check_delete && ops->check_delete(api, &body.key, e) < 0)
 			return e->code;
 		if (ops->release)
 			ops->release(api, body.key.name, c);
 		delete_dependents(api, &body.key, c);
 		change_add(c, &command_resource_delete_type, &body);
-		change_require_level(c, FEATURE_RESOURCES);
-	} else if (ops->legacy_level && level >= ops->legacy_level) {
-		add_legacy(ops, body.key.name, (struct message_bin){0}, c);
-	} else {
-		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found", body.key.kind, body.key.name);
 	}
 	changed_values_add(api, ops, body.key.name, NULL, c);
 	return 0;

@@ -114,7 +114,7 @@ static void pack_yaml(struct api *api, const struct kind_ops *ops, const char *n
 static const struct format as_objects = {"resources", pack_object, .limit = PAGE_OBJECTS_DEFAULT};
 static const struct format as_yaml = {"documents", pack_yaml, .skips_embedded = true};
 
-/* Documents of the default project stay valid for earlier releases. */
+/* Documents of the default project name no project. */
 static void name_project(struct api *api, const struct kind *k, const char *name, void *spec)
 {
 	char *project = kind_spec_project(k, spec);

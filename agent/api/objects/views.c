@@ -477,6 +477,13 @@ static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 	pack_kv_bool(p, "stale", is_local);
 }
 
+static void pack_empty_list(struct pack *p, const char *key)
+{
+	pack_key(p, key);
+	pack_array(p);
+	pack_end(p);
+}
+
 bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum, bool is_brief)
 {
 	enum { CLUSTER, VMS, VOLUMES, TROUBLES, REST };
@@ -488,6 +495,11 @@ bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum,
 		pack_map(&l->p);
 		pack_cluster(api, &l->p, quorum);
 		l->part = VMS;
+	}
+	if (l->part == VMS && store_awaits_level(api->store)) { /* tables may be missing */
+		pack_empty_list(&l->p, "vms");
+		pack_empty_list(&l->p, "volumes");
+		l->part = TROUBLES;
 	}
 	if (l->part == VMS) {
 		if (!pack_vm_list(api, l, is_brief ? WITHOUT_DEFINITION : AS_LISTED))

@@ -4,7 +4,7 @@
  * loses it, looks for one again until its deadline: reads may be repeated, and changes carry session and number. */
 #include "agent/api/requests/ctl_internal.h"
 
-#include "agent/api/apply/apply_spec.h"
+#include "agent/api/alerts/troubles.h"
 #include "agent/api/feature.h"
 #include "agent/api/objects/list_cache.h"
 #include "agent/api/objects/views.h"
@@ -22,6 +22,8 @@
 #define REQUESTS_MAX        1024
 #define CLIENT_REQUESTS_MAX 256               /* of one connection */
 #define TURN_TIME           (3 * USEC_PER_MS) /* for requests; one more may begin just before it is over */
+
+#define STILL_JOINING "this node is still creating or joining its cluster; retry"
 
 /* ---- the life of a request ---- */
 
@@ -189,8 +191,7 @@ static bool parse(struct request *r)
 		ctl_fail(r, PROTO_E_UNKNOWN_METHOD, text);
 	} else if (method_check(r->ctl->api, r->method, &r->who, r->params, &e) < 0) {
 		if (e.code == PROTO_E_CONFLICT && is_level_pending(r->ctl->api))
-			(void)err_set(&e, PROTO_E_NO_LEADER,
-				      "this node is still creating or joining its cluster; retry");
+			(void)err_set(&e, PROTO_E_NO_LEADER, STILL_JOINING);
 		ctl_refuse(r, e.code, &e);
 	} else if (is_change(r) && !method_session(r->params, &session, &num)) {
 		ctl_fail(r, PROTO_E_INVALID, "a write request requires session and num");
@@ -225,6 +226,31 @@ static bool begins_locally(const struct request *r)
 	return r->method->kind == METHOD_LOCAL && !r->method->catches_up;
 }
 
+/* Below the lowest level, only the status and the methods that restore a quorum are served. */
+static bool must_await_level(const struct request *r)
+{
+	static const char *const served[] = {"status", "node.address", "recovery.plan", "recovery.run",
+					     "recovery.skip"};
+
+	if (!store_awaits_level(r->ctl->api->store))
+		return false;
+	for (size_t i = 0; i < ARRAY_LEN(served); i++)
+		if (strcmp(r->method->name, served[i]) == 0)
+			return false;
+	return true;
+}
+
+static void start_or_hold(struct request *r)
+{
+	r->is_held = must_await_level(r);
+	if (r->is_held)
+		return;
+	if (r->ctl->api->side == BRIDGE_CORE && !r->is_routed && !(r->method->on_core && r->who.role == NET_ROLE_NODE))
+		ctl_hand_over(r);
+	else if (begins_locally(r))
+		run_local(r);
+}
+
 void ctl_request_begin(struct request *r)
 {
 	char text[80];
@@ -243,10 +269,7 @@ void ctl_request_begin(struct request *r)
 	}
 	r->deadline = clock_boottime() + (r->method->kind == METHOD_STATUS ? STATUS_MAX_TIME : REQUEST_MAX_TIME);
 	r->lease = node_lease_valid(r->ctl->api->node) ? node_lease_deadline(r->ctl->api->node) : 0;
-	if (r->ctl->api->side == BRIDGE_CORE && !r->is_routed && !(r->method->on_core && r->who.role == NET_ROLE_NODE))
-		ctl_hand_over(r);
-	else if (begins_locally(r))
-		run_local(r);
+	start_or_hold(r);
 }
 
 /* A follower acknowledges a change before it has applied it. The leader has sent it the entry by then. A node
@@ -287,7 +310,6 @@ static void look_for_leader(struct request *r)
 {
 	struct api *api = r->ctl->api;
 	struct consensus_view raft;
-	struct err e = {0};
 
 	if (clock_boottime() < r->not_before)
 		return;
@@ -309,11 +331,7 @@ static void look_for_leader(struct request *r)
 	consensus_view(api->consensus, &raft);
 	if (!raft.leader || raft.leader == api->self) /* a new leader first commits its barrier */
 		return;
-	if (apply_check_leader(api, raft.leader, r->params, &e) < 0) {
-		ctl_refuse(r, e.code, &e);
-	} else {
-		ctl_forward(r, raft.leader);
-	}
+	ctl_forward(r, raft.leader);
 }
 
 /* Asked of the node that runs the VM, whoever leads. */
@@ -363,6 +381,17 @@ static void look_for_node(struct request *r)
 	}
 }
 
+static void refuse_held(struct request *r)
+{
+	struct api *api = r->ctl->api;
+	char text[ANSWER_BYTES_MAX] = STILL_JOINING;
+
+	if (store_node(api->store, api->self, &(struct store_node){0}))
+		(void)snprintf(text, sizeof text, TROUBLE_LOW_LEVEL "; start the other nodes (kedge status)",
+			       store_level(api->store));
+	ctl_fail(r, PROTO_E_NO_LEADER, text);
+}
+
 static void time_out(struct request *r)
 {
 	static const char *const words[] = {[REQUEST_LOOKING] = "",
@@ -373,6 +402,8 @@ static void time_out(struct request *r)
 	buf_consume(&r->response, r->response.len); /* a part of an answer */
 	if (r->method->kind == METHOD_STATUS)
 		ctl_answer_locally(r);
+	else if (r->is_held)
+		refuse_held(r);
 	else if (r->state == REQUEST_LOOKING && r->interrupted > 0 && node_leads(r->ctl->api->node))
 		ctl_fail(r, PROTO_E_TOO_MANY, CTL_TOO_BUSY);
 	else if (r->method->kind == METHOD_NODE)
@@ -411,9 +442,11 @@ static void request_tick(struct request *r)
 	enum request_state before;
 
 	r->goes_on = false;
+	if (r->is_held && r->state == REQUEST_LOOKING)
+		start_or_hold(r);
 	do {
 		before = r->state;
-		if (ctl_must_yield(r, r->from))
+		if (r->is_held || ctl_must_yield(r, r->from))
 			break;
 		if (r->state == REQUEST_LOOKING)
 			look(r);

@@ -56,6 +56,7 @@ struct request {
 	usec_t lease;        /* its deadline when the request began; 0: there was none */
 	struct buf response; /* REQUEST_ANSWERED */
 	bool has_place;      /* it counts among the requests that wait */
+	bool is_held;        /* it has not started, because the state is below CLUSTER_LEVEL_LOWEST */
 };
 
 /* What came on one connection and is no whole request yet. */

@@ -186,13 +186,11 @@ static void begin_entry(const struct request *r, struct command_head head, struc
 	struct command_principal principal;
 
 	memcpy(head.actor, r->actor, sizeof head.actor);
-	if (strcmp(r->who.name, r->actor) == 0 || store_level(r->ctl->api->store) < FEATURE_RESOURCES) {
+	if (strcmp(r->who.name, r->actor) == 0) {
 		command_begin(&head, ret);
 		return;
 	}
 	head.bodies++;
-	if (head.level < FEATURE_RESOURCES)
-		head.level = FEATURE_RESOURCES;
 	memcpy(principal.name, r->who.name, sizeof principal.name);
 	command_begin(&head, ret);
 	message_encode(&command_principal_type, &principal, ret);

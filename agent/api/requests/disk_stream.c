@@ -31,7 +31,7 @@ struct disk_stream {
 const struct param params_disk_open[] = {
 	NODE_PARAM,
 	{"volume", PARAM_STRING, .help = "an exported volume, to read and write"},
-	{"vm", PARAM_STRING, .help = "or a VM, to read all its disks as of one instant", .level = FEATURE_BACKUP},
+	{"vm", PARAM_STRING, .help = "or a VM, to read all its disks as of one instant"},
 	{"freeze", PARAM_BOOLEAN, .help = "freeze the VM's file systems for that instant"},
 	{0},
 };

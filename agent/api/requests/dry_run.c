@@ -269,9 +269,7 @@ static void token_create(const struct call *c)
 	effect_add(c->effects, EFFECT_REMOVE, "node", name, "is removed when a machine joins with the token");
 	dry_run_last_replicas(c->api, &node, c->effects);
 	fail_over(c, &node);
-	add_replicas(c->api, &node,
-		     store_level(c->api->store) >= FEATURE_POOL_IMPORT ? ", until its disk is imported" : "",
-		     c->effects);
+	add_replicas(c->api, &node, ", until its disk is imported", c->effects);
 }
 
 static void node_evacuate(const struct call *c)

@@ -126,30 +126,12 @@ int method_check_object(struct api *api, const struct method *m, const struct pr
 	return scope_check(api, who, m->verb, m->target, name, e);
 }
 
-static bool names_project(const struct msgpack_object *params)
-{
-	const struct msgpack_object *documents = unpack_key(params, "documents");
-
-	for (size_t i = 0; i < unpack_count(documents); i++)
-		if (unpack_is_str(unpack_key(unpack_at(documents, i), "project")))
-			return true;
-	return false;
-}
-
-/* The leader may run an earlier release, which would ignore the project. */
-static int check_project(struct api *api, const struct principal *who, const struct msgpack_object *params,
-			 struct err *e)
+static int check_project(const struct principal *who, const struct msgpack_object *params, struct err *e)
 {
 	bool is_given = unpack_key(params, "project") != NULL;
 
 	if (is_given && !name_is_valid(who->project))
 		return err_set(e, PROTO_E_INVALID, "invalid project name (kedge project ls)");
-	if (store_level(api->store) < FEATURE_PROJECTS && (is_given || who->n_grants > 0 || names_project(params)))
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"projects require cluster feature level %d: upgrade all nodes, and wait until the rollback "
-			"window has ended (kedge status)",
-			FEATURE_PROJECTS);
 	if (is_given && principal_role_in(who, who->project) == NET_ROLE_MEMBER)
 		return err_set(e, PROTO_E_DENIED, "you have no role in project '%s' (kedge project ls)", who->project);
 	return 0;
@@ -164,7 +146,7 @@ int method_check(struct api *api, const struct method *m, const struct principal
 
 	if (method_authorize(m, who, is_named ? name : NULL, e) < 0)
 		return PROTO_E_DENIED;
-	if (check_project(api, who, params, e) < 0)
+	if (check_project(who, params, e) < 0)
 		return e->code;
 	return check_keys(m, params, e) < 0 ? PROTO_E_INVALID : check_values(api, method_real(m), params, e);
 }

@@ -5,7 +5,6 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_files.h"
 #include "agent/api/apply/apply_platform.h"
-#include "agent/api/apply/apply_spec.h"
 #include "agent/api/apply/declared_volumes.h"
 #include "agent/api/alerts/findings.h"
 #include "agent/api/vms/attachments.h"
@@ -132,9 +131,9 @@ static int vm_start(struct api *api, const struct msgpack_object *params, struct
 	return placement_admit_start(api, params, c, e) < 0 ? e->code : vm_want(params, c, true, false, e);
 }
 
-static int vm_stop(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+static int vm_stop(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return vm_want(params, c, false, false, e) < 0 ? e->code : shutdown_plan_timeout(api, params, c, e);
+	return vm_want(params, c, false, false, e) < 0 ? e->code : shutdown_plan_timeout(params, c, e);
 }
 
 static int vm_kill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -165,7 +164,7 @@ static int vm_restart(struct api *api, const struct msgpack_object *params, stru
 		rc = shutdown_check_fenced(api, params, body.name, e);
 	if (rc == 0)
 		change_add(c, &command_vm_restart_type, &body);
-	return rc < 0 ? rc : shutdown_plan_timeout(api, params, c, e);
+	return rc < 0 ? rc : shutdown_plan_timeout(params, c, e);
 }
 
 /* ---- volumes ---- */
@@ -233,12 +232,8 @@ static int volume_export(struct api *api, const struct msgpack_object *params, s
 			"volume export: --node NODE is missing, or names a witness or an unknown node (kedge node ls)");
 	if (is_exported_on(api, body.volume, body.node))
 		return 0;
-	if (strlen(STORE_EXPORT) + strlen(body.volume) >= UUID_BYTES)
-		rc = apply_check_level(api, FEATURE_LONG_EXPORTS, "volume", body.volume,
-				       "an export name of over 32 characters", "", e);
-	if (rc == 0)
-		change_add(c, &command_export_type, &body);
-	return rc;
+	change_add(c, &command_export_type, &body);
+	return 0;
 }
 
 /* Of a volume that is nobody's there is nothing to end. */
@@ -313,11 +308,11 @@ static int volume_report(struct api *api, const struct msgpack_object *params, s
 	else if (rc == 0 && r && unpack_key(params, "forgotten"))
 		store_report_forgotten_files(&v, r, &body);
 	if (rc == 0)
-		change_add(c, command_volume_report_at(store_level(api->store)), &body);
+		change_add(c, &command_volume_report_type, &body);
 	return rc;
 }
 
-static int volume_seal(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+static int volume_seal(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_volume_seal body = {.node = (uint32_t)get_number(params, "node", 0),
 					   .was = get_number(params, "was", 0),
@@ -327,11 +322,8 @@ static int volume_seal(struct api *api, const struct msgpack_object *params, str
 					   .copy_wall = get_number(params, "copy_wall", 0)};
 	int rc = get_id(params, body.id, e);
 
-	if (store_level(api->store) < COMMAND_SEAL_LEVEL)
-		return err_set(e, PROTO_E_CONFLICT, "seals require cluster feature level %d", COMMAND_SEAL_LEVEL);
 	if (rc == 0)
 		change_add(c, &command_volume_seal_type, &body);
-	change_require_level(c, COMMAND_SEAL_LEVEL);
 	return rc;
 }
 
@@ -434,8 +426,8 @@ static int image_add(struct api *api, const struct msgpack_object *params, struc
 	if (rc == 0)
 		change_add(c, &command_image_add_type, &body);
 	if (rc == 0 && unpack_bool(unpack_key(params, "needs_uefi"), &needs_uefi) && needs_uefi)
-		apply_image_needs_uefi(api, body.name, c);
-	declared_record(api, params, c);
+		apply_image_needs_uefi(body.name, c);
+	declared_record(params, c);
 	return rc;
 }
 
@@ -462,7 +454,6 @@ static int vm_answers(struct api *api, const struct msgpack_object *params, stru
 		rc = err_set(e, PROTO_E_INVALID, "the request needs addresses");
 	if (rc == 0)
 		change_add(c, &command_vm_answers_type, &body);
-	change_require_level(c, 2);
 	return rc;
 }
 

@@ -123,8 +123,7 @@ const struct param params_events[] = {
 const struct param params_token[] = {
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds"},
 	{"role", PARAM_STRING, .help = "node (the default) or witness"},
-	{"replace", PARAM_STRING, .help = "the dead node whose place the joining machine takes",
-	 .level = FEATURE_MEMBERS},
+	{"replace", PARAM_STRING, .help = "the dead node whose place the joining machine takes"},
 	{0},
 };
 
@@ -146,7 +145,7 @@ const struct param params_get[] = {
 const struct param params_delete[] = {
 	{KIND},
 	{NAME},
-	{"revision", PARAM_INTEGER, .help = "fail unless the object has this revision", .level = FEATURE_RESOURCES},
+	{"revision", PARAM_INTEGER, .help = "fail unless the object has this revision"},
 	{0},
 };
 
@@ -163,8 +162,7 @@ const struct param params_apply[] = {
 	{"system_disks", PARAM_STRING,
 	 .help = "replace a first disk whose image differs; keep: keep all earlier ones; replace: only the last"},
 	{"digests", PARAM_OBJECT, .help = "the SHA-256 of uploaded kernels and initrds, by path"},
-	{"preconditions", PARAM_ARRAY, .help = "{kind, name, revision} each; revision 0: must not exist",
-	 .level = FEATURE_RESOURCES},
+	{"preconditions", PARAM_ARRAY, .help = "{kind, name, revision} each; revision 0: must not exist"},
 	{0},
 };
 

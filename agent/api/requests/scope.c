@@ -176,13 +176,12 @@ int scope_choose_project(const struct principal *who, const char *kind, const ch
 	return 0;
 }
 
-void scope_enter(struct api *api, const char *project, struct change *c)
+void scope_enter(struct api *, const char *project, struct change *c)
 {
 	struct command_project_enter body = {0};
 
-	if (!project[0] || store_level(api->store) < FEATURE_PROJECTS)
+	if (!project[0])
 		return;
 	text_fit(body.project, sizeof body.project, project);
 	change_add(c, &command_project_enter_type, &body);
-	change_require_level(c, FEATURE_PROJECTS);
 }

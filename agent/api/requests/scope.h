@@ -34,7 +34,7 @@ const char *scope_own_project(const struct principal *who);
 [[nodiscard]] int scope_choose_project(const struct principal *who, const char *kind, const char *named,
 				       char ret[NAME_BYTES_MAX], struct err *e);
 
-/* What the following bodies of @c create belongs to @project. Does nothing for "", or below FEATURE_PROJECTS. */
+/* What the following bodies of @c create belongs to @project. Does nothing for "". */
 void scope_enter(struct api *api, const char *project, struct change *c);
 
 /* "project": the object's owner or nil, inside a map. */

@@ -21,14 +21,14 @@
 #define OWNER_DEFAULT "manual"
 
 const struct param params_attach[] = {
-	{"name", PARAM_STRING, "the volume", .required = true, .level = FEATURE_OWNED_DISKS},
+	{"name", PARAM_STRING, "the volume", .required = true},
 	{"vm", PARAM_STRING, "a VM of the same project that has a free volume slot", .required = true},
 	{"owner", PARAM_STRING, .help = "who manages the attachment; " OWNER_DEFAULT " if omitted"},
 	{0},
 };
 
 const struct param params_detach[] = {
-	{"name", PARAM_STRING, "the volume", .required = true, .level = FEATURE_OWNED_DISKS},
+	{"name", PARAM_STRING, "the volume", .required = true},
 	{"vm", PARAM_STRING, .help = "do nothing unless it is attached to this VM"},
 	{"owner", PARAM_STRING, .help = "refuse if the attachment has another owner"},
 	{0},
@@ -278,7 +278,6 @@ int method_volume_attach(struct api *api, const struct msgpack_object *params, s
 	if (spec_load_volume(api, v.name, &spec) && attachment_admit(api, c, body.vm, &spec, e) < 0)
 		return e->code;
 	change_add(c, &command_attachment_type, &body);
-	change_require_level(c, FEATURE_OWNED_DISKS);
 	return 0;
 }
 
@@ -306,7 +305,6 @@ int method_volume_detach(struct api *api, const struct msgpack_object *params, s
 	body.owner[0] = '\0';
 	effect_add(c->effects, EFFECT_DETACH, "volume", v.name, "is detached from vm %s, and keeps its data", v.vm);
 	change_add(c, &command_attachment_type, &body);
-	change_require_level(c, FEATURE_OWNED_DISKS);
 	return 0;
 }
 

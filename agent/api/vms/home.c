@@ -14,8 +14,7 @@ struct vm_home home_of(struct store *store, const struct store_vm *vm)
 {
 	struct vm_home home = {0};
 
-	if (store_level(store) >= FEATURE_REBALANCING)
-		store_status_load(store, HOME_KIND, vm->spec.name, &home_type, &home);
+	store_status_load(store, HOME_KIND, vm->spec.name, &home_type, &home);
 	return strcmp(home.uuid, vm->spec.uuid) == 0 ? home : (struct vm_home){0};
 }
 
@@ -25,8 +24,6 @@ void home_remember(struct api *api, const struct store_vm *vm, struct change *c)
 	struct vm_home home = home_of(api->store, vm);
 	struct buf status = {0};
 
-	if (store_level(api->store) < FEATURE_REBALANCING)
-		return;
 	home.node = home.node ? home.node : vm->owner;
 	home.since = clock_cluster();
 	memcpy(home.uuid, vm->spec.uuid, sizeof home.uuid);
@@ -34,14 +31,12 @@ void home_remember(struct api *api, const struct store_vm *vm, struct change *c)
 	change_add(c, &command_resource_put_type, &put);
 	change_add(c, &command_resource_own_type,
 		   &(struct command_resource_own){put.key, .status = {status.data, status.len}});
-	change_require_level(c, FEATURE_REBALANCING);
 	buf_free(&status);
 }
 
 void home_forget(struct api *api, const char *vm, struct change *c)
 {
-	if (store_level(api->store) >= FEATURE_REBALANCING &&
-	    store_resource_part(api->store, HOME_KIND, vm, RESOURCE_STATUS, NULL))
+	if (store_resource_part(api->store, HOME_KIND, vm, RESOURCE_STATUS, NULL))
 		change_add(c, &command_resource_delete_type,
 			   &(struct command_resource_delete){resource_key(HOME_KIND, vm)});
 }

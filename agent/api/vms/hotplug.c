@@ -2,7 +2,6 @@
  * Changes to the disks of a running VM: which are allowed, and the report that completes a removal. */
 #include "agent/api/vms/hotplug.h"
 
-#include "agent/api/apply/apply_spec.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/vms/restart.h"
 #include "agent/api/apply/spec.h"
@@ -20,9 +19,7 @@ const char *hotplug_obstacle(struct api *api, const struct store_vm *vm)
 	const char *ret = NULL;
 
 	spec_of_vm(api->store, vm->spec.name, spec);
-	if (store_level(api->store) < FEATURE_DEVICES)
-		ret = "disk hot-plug requires cluster feature level 7";
-	else if (spec->hardware < VM_HARDWARE_FIXED_LAYOUT)
+	if (spec->hardware < VM_HARDWARE_FIXED_LAYOUT)
 		ret = "hardware version 1 cannot hot-plug disks";
 	else if (strcmp(spec->devices, "compatible") == 0)
 		ret = "SATA disks cannot be hot-plugged";
@@ -60,8 +57,7 @@ static bool container_permits(struct api *api, const struct store_volume *v, uin
 	struct vm_spec *spec;
 	bool is_container;
 
-	if (store_level(api->store) < FEATURE_CONTAINER_DISKS || v->disk == 0 ||
-	    (to == VM_DETACHING_DISK && !container_is_read_once(v->name)))
+	if (v->disk == 0 || (to == VM_DETACHING_DISK && !container_is_read_once(v->name)))
 		return false;
 	spec = xcalloc(1, sizeof *spec);
 	spec_of_vm(api->store, v->vm, spec);
@@ -129,9 +125,6 @@ int hotplug_check_list(struct api *api, const char *vm, const struct wanted *dis
 		if (at != kept++)
 			return refuse(api, &v[i], "the order of its disks cannot change while it runs", where, e);
 	}
-	if (total > VM_DISKS_MAX_10 &&
-	    apply_check_level(api, FEATURE_AUTOMATION, "vm", vm, "a ninth disk", where, e) < 0)
-		return e->code;
 	if (total > VM_DISKS_MAX)
 		return wanted_refuse(e, where, vm, "disks",
 				     "a VM can have at most 16 disks, including those that its guest has not released "
@@ -139,17 +132,14 @@ int hotplug_check_list(struct api *api, const char *vm, const struct wanted *dis
 	return 0;
 }
 
-int method_volume_released(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int method_volume_released(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_disk_released body = {0};
 
-	if (store_level(api->store) < FEATURE_DEVICES)
-		return err_set(e, PROTO_E_CONFLICT, "disk hot-plug requires cluster feature level %d", FEATURE_DEVICES);
 	if (!unpack_str(unpack_key(params, "id"), body.id, sizeof body.id) ||
 	    !unpack_u64(unpack_key(params, "version"), &body.version))
 		return err_set(e, PROTO_E_INVALID, "the request needs an id and a version");
 	change_add(c, &command_disk_released_type, &body);
-	change_require_level(c, FEATURE_DEVICES);
 	return 0;
 }
 
@@ -160,7 +150,7 @@ bool hotplug_is_pending(const struct node *node, const struct store_vm *vm, stru
 	if (vm->owner)
 		node_wait(node, vm->owner, vm->spec.name, text);
 	if (text[0])
-		*ret = restart_complete(node_report_of(node, vm->owner, vm->spec.name));
+		*ret = node_report_of(node, vm->owner, vm->spec.name);
 	return text[0] != '\0';
 }
 

@@ -51,12 +51,7 @@ static node_id_t plan(struct api *api, const struct store_vm *vm, struct node_mi
 	const struct store_volume *detaching = node_detaching(api->node, vm, &n_detaching);
 
 	node_vm_status(api->node, vm, state, waits);
-	if (store_level(api->store) < FEATURE_MIGRATION)
-		(void)snprintf(ret_reason, ANSWER_BYTES_MAX,
-			       "live migration requires cluster feature level %d; upgrade all nodes and wait for the "
-			       "rollback window to end (kedge status)",
-			       FEATURE_MIGRATION);
-	else if (node_holds_vms(api->node))
+	if (node_holds_vms(api->node))
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "a site shutdown is in effect (kedge site power-status)");
 	else if (migration_is_active(&vm->migration))
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "it is already being moved (kedge vm show %s)",
@@ -80,18 +75,12 @@ static void begin(const struct store_vm *vm, struct command_migration_begin body
 	memcpy(body.vm, vm->spec.name, sizeof body.vm);
 	body.gen = vm->gen;
 	change_add(c, &command_migration_begin_type, &body);
-	change_require_level(c, FEATURE_MIGRATION);
-}
-
-static usec_t default_time_limit(struct api *api)
-{
-	return store_level(api->store) < FEATURE_OPEN_MOVES ? MIGRATION_TIME_LIMIT : 0;
 }
 
 int method_vm_move(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct store_vm *vm = find_vm(api, params, e);
-	uint64_t seconds = default_time_limit(api) / USEC_PER_SEC;
+	uint64_t seconds = 0;
 	char to[NAME_BYTES_MAX] = "", reason[ANSWER_BYTES_MAX];
 	struct node_migration_wish wish = {0};
 	struct store_node node;
@@ -144,7 +133,6 @@ int method_vm_cancel_move(struct api *api, const struct msgpack_object *params, 
 	body.id = vm->migration.id;
 	(void)snprintf(body.reason, sizeof body.reason, "cancelled by %.100s", api->caller->name);
 	change_add(c, &command_migration_update_type, &body);
-	change_require_level(c, FEATURE_MIGRATION);
 	return 0;
 }
 
@@ -198,7 +186,6 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	node_peer_status(api->node, vm->owner, &owner);
 	begin(vm,
 	      (struct command_migration_begin){.target = target,
-					       .time_limit = default_time_limit(api),
 					       .is_drain = owner.info.draining || !owner.info.disk_fails},
 	      c);
 	if (owner.info.draining)

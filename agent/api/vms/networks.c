@@ -22,9 +22,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define LEVEL      3 /* of the cluster, from which on there are networks */
-#define LEVEL_VLAN 4 /* and bridges of which a VLAN counts */
-
 /* ---- documents ---- */
 
 /* As the kernel has it. */
@@ -100,18 +97,6 @@ static int check(struct api *api, const struct network_spec *s, struct err *e)
 	return rc;
 }
 
-/* Nodes of the level before take a VLAN for that of an uplink, and put guests into the bridge without it. */
-static uint32_t level_of(const struct network_spec *s)
-{
-	bool has_vlan = s->vlan != 0, has_own = false;
-
-	for (size_t i = 0; i < s->n_nodes; i++) {
-		has_vlan |= s->nodes[i].vlan != 0;
-		has_own |= s->nodes[i].vlan && s->nodes[i].bridge[0];
-	}
-	return (s->bridge[0] && has_vlan) || has_own ? LEVEL_VLAN : LEVEL;
-}
-
 void network_read(struct store *store, const char *network, struct network_spec *ret)
 {
 	struct buf note = {0};
@@ -183,8 +168,6 @@ static int validate_lan(struct plan *plan, struct mistake *m)
 	if (s->managed_range[0] && !is_unicast_range(s->managed_range))
 		return mistake_in(m, NULL, "managed-range",
 				  "invalid range; expected a form such as 172.28.0.0/16, with a prefix from /8 to /24");
-	plan->level = FEATURE_ROUTER_VMS;
-	plan->feature = "a document for lan";
 	return 0;
 }
 
@@ -197,10 +180,6 @@ static int validate(struct plan *plan, struct mistake *m)
 		return validate_lan(plan, m);
 	if (check(plan->api, spec, &e) < 0)
 		return mistake_from(m, &e, "");
-	if (level_of(spec) == LEVEL_VLAN) {
-		plan->level = LEVEL_VLAN;
-		plan->feature = "the VLAN of a bridge";
-	}
 	if (spec->managed) {
 		if (!plan_has(plan, "encrypt"))
 			spec->encrypt = lan_can_encrypt();
@@ -345,13 +324,12 @@ static bool meet_on_a_node(struct api *api, const struct network_spec both[2])
 	return false;
 }
 
-/* Nodes of earlier releases reserve an address in all networks. */
 bool networks_share_addresses(struct api *api, const struct apply_places *places, const char *a, const char *b)
 {
 	struct network_spec *both;
 	bool is_shared;
 
-	if (strcmp(a, b) == 0 || store_level(api->store) < FEATURE_ROUTER_VMS)
+	if (strcmp(a, b) == 0)
 		return true;
 	both = xcalloc(2, sizeof *both);
 	is_shared = !network_load(api, places, a, &both[0]) || !network_load(api, places, b, &both[1]) ||
@@ -383,8 +361,7 @@ size_t networks_on(struct store *store, const char *node, struct lan_network ret
 
 	for (size_t i = 0; i < n; i++)
 		CHECK(network_on(store, names[i], node, &ret[i]));
-	if (store_level(store) >= FEATURE_SECOND_UDP_PORT)
-		lan_assign_ports(ret, n);
+	lan_assign_ports(ret, n);
 	return n;
 }
 
@@ -531,5 +508,4 @@ const struct kind_ops network_ops = {
 	.limit = NETWORKS_MAX,
 	.validate = validate,
 	.status = network_pack_status,
-	.legacy_level = LEVEL,
 };

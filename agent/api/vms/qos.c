@@ -116,7 +116,6 @@ int method_vm_resize(struct api *api, const struct msgpack_object *params, struc
 	memcpy(event.name, node_profile(api->node, vm->owner)->name, sizeof event.name);
 	change_add(c, &command_node_event_type, &event);
 	change_add(c, &command_vm_put_type, &v);
-	change_require_level(c, FEATURE_QOS);
 	(void)kind_load(api, &vm_ops, name, &spec);
 	spec.vcpus = v.vcpus;
 	spec.memory = v.memory_bytes;

@@ -50,27 +50,6 @@ void restart_add_field(struct peer_wait *report, const char *field)
 	add(report->text, field);
 }
 
-static void find_failure(const char *text, const char *prefix, char ret[REASON_BYTES_MAX])
-{
-	const char *failure = strstr(text, prefix);
-
-	text_fit(ret, REASON_BYTES_MAX, failure ? failure : "");
-}
-
-struct peer_wait restart_complete(struct peer_wait report)
-{
-	bool is_full = strlen(report.text) == REASON_BYTES_MAX - 1;
-
-	if (report.pending & PENDING_REPORTED)
-		return report;
-	for (size_t i = 0; i < ARRAY_LEN(bits); i++)
-		if (is_full || strstr(report.text, bits[i].field))
-			report.pending |= bits[i].bit;
-	find_failure(report.text, "cannot change ", report.nic_failure);
-	find_failure(report.text, "cannot apply ", report.qos_failure);
-	return report;
-}
-
 /* libvirt gives whole MiB, and writes them as size=98304k. */
 static uint64_t mib_of(uint64_t kib)
 {

@@ -7,7 +7,7 @@
 #include "hypervisor/health/health.h"
 
 const struct param params_screen[] = {
-	{"name", PARAM_STRING, .help = "the VM's name", .required = true, .level = FEATURE_GUEST_CONFIG},
+	{"name", PARAM_STRING, .help = "the VM's name", .required = true},
 	{"stream", PARAM_INTEGER, .help = "from the first response; absent or 0 opens a stream"},
 	{"after", PARAM_INTEGER, .help = "the number of bytes received so far, to detect a lost response"},
 	{"input", PARAM_BINARY, .help = "RFB data for the guest, at most 16 KiB"},

@@ -2,11 +2,10 @@
  * Plans and shows the shutdowns of VMs. */
 #include "agent/api/vms/shutdown.h"
 
-#include "agent/api/apply/apply_spec.h"
 #include "agent/node/shutdown.h"
 #include "store/vms/shutdown.h"
 
-int shutdown_plan_timeout(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int shutdown_plan_timeout(const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct msgpack_object *given = unpack_key(params, "shutdown_timeout_sec");
 	const struct field *f = kind_field(&vm_kind, "shutdown-timeout");
@@ -20,8 +19,7 @@ int shutdown_plan_timeout(struct api *api, const struct msgpack_object *params, 
 		return err_set(e, PROTO_E_INVALID, "vm '%s': the shutdown timeout must be from 1 s to 24 h", body.vm);
 	body.timeout = seconds * USEC_PER_SEC;
 	change_add(c, &command_vm_shutdown_type, &body);
-	change_require_level(c, f->level);
-	return apply_check_level(api, f->level, "vm", body.vm, f->name, "", e);
+	return 0;
 }
 
 struct fencing {

@@ -8,7 +8,7 @@
 extern const struct param params_stop[];
 
 /* Add the command for the parameter shutdown_timeout_sec, if it is given. 0 or a PROTO_E_*. */
-int shutdown_plan_timeout(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int shutdown_plan_timeout(const struct msgpack_object *params, struct change *c, struct err *e);
 /* Check the parameter if_fenced of a restart of @vm. 0 or a PROTO_E_*. */
 int shutdown_check_fenced(struct api *api, const struct msgpack_object *params, const char *vm, struct err *e);
 /* Into an open map: shutdown_timeout_sec while @vm is stopping, and forced_off afterwards. */

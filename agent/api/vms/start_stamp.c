@@ -74,7 +74,7 @@ static struct setting setting_of_slots(uint32_t slots)
 	return s;
 }
 
-/* A setting that earlier releases lack, so that it has no mark while @text is empty. */
+/* A setting that stored stamps may lack, so that it has no mark while @text is empty. */
 static struct setting setting_if_set(const char *field, char letter, const char *text)
 {
 	struct buf value = {0};

@@ -87,8 +87,7 @@ static void a_new_kind_refers_to_a_secret(void **)
 	struct unpack u;
 
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
-	for (struct command_level c = {2}; c.level <= FEATURE_RESOURCES; c.level++)
-		assert_int_equal(apply(&f, &command_level_type, &c), 0);
+	rise_to_current(&f);
 	assert_int_equal(put(NET_ROLE_ADMIN, &target_ops, target), PROTO_E_NOT_FOUND);
 	assert_int_equal(put(NET_ROLE_ADMIN, &secret_ops, "{name: s, value: \"007\\r\\n\"}"), 0);
 	assert_int_equal(put(NET_ROLE_ADMIN, &secret_ops, "{name: s, value: (kept), description: d}"), 0);

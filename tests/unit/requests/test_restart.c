@@ -118,26 +118,12 @@ static void a_full_text_hides_no_field(void **)
 	const struct buf args = {.data = plain, .len = sizeof plain};
 
 	for (size_t n = 0; n < REASON_BYTES_MAX; n++) {
-		struct peer_wait report = {.pending = PENDING_REPORTED}, old = {0};
+		struct peer_wait report = {.pending = PENDING_REPORTED};
 
 		memset(report.text, 'x', n);
 		restart_explain_platform(&args, &(struct hypervisor_platform){.has_secure_boot = true}, &report);
-		assert_int_equal(restart_complete(report).pending, PENDING_REPORTED | PENDING_SECURE_BOOT);
-		memcpy(old.text, report.text, sizeof old.text);
-		assert_true(restart_complete(old).pending & PENDING_SECURE_BOOT);
+		assert_int_equal(report.pending, PENDING_REPORTED | PENDING_SECURE_BOOT);
 	}
-}
-
-static void only_an_earlier_release_is_judged_by_its_text(void **)
-{
-	struct peer_wait report = {.text = "networks, cannot apply the limit"};
-
-	assert_int_equal(restart_complete(report).pending, PENDING_NETWORKS);
-	assert_string_equal(restart_complete(report).qos_failure, "cannot apply the limit");
-	assert_string_equal(restart_complete(report).nic_failure, "");
-	report.pending = PENDING_REPORTED;
-	assert_int_equal(restart_complete(report).pending, PENDING_REPORTED);
-	assert_string_equal(restart_complete(report).qos_failure, "");
 }
 
 int main(void)
@@ -151,7 +137,6 @@ int main(void)
 		cmocka_unit_test_setup(unmeasured_size, set_up),
 		cmocka_unit_test(still_emulated),
 		cmocka_unit_test(a_full_text_hides_no_field),
-		cmocka_unit_test(only_an_earlier_release_is_judged_by_its_text),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,13 +2,13 @@
  * However much is asked for, a turn of the loop works for a few milliseconds on it. The clock here moves by the work
  * alone. */
 #include "agent/api/apply/apply.h"
-#include "agent/api/apply/apply_spec.h"
 #include "agent/api/apply/apply_place.h"
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/feature.h"
 #include "agent/api/objects/list_cache.h"
 #include "agent/api/objects/views.h"
 #include "agent/api/cluster/witness.h"
+#include "base/version.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -24,7 +24,8 @@
 
 static usec_t now;
 static uint64_t changes;
-static bool is_follower, is_log_claimed;
+static bool is_follower, is_log_claimed, awaits_level;
+static struct err last_error;
 static unsigned n_overtaken;    /* proposals that the core refuses */
 static size_t queued, n_frames; /* on the link to node 2 */
 static unsigned n_documents;
@@ -137,11 +138,6 @@ void ctl_hand_over(struct request *)
 bool ctl_leave_to_core(struct request *)
 {
 	return false;
-}
-
-int apply_check_leader(struct api *, node_id_t leader, const struct msgpack_object *, struct err *e)
-{
-	return leader == api.self ? err_set(e, PROTO_E_CONFLICT, "a node has no link to itself, and so no level") : 0;
 }
 
 int ctl_files_check(struct api *, const struct msgpack_object *, struct err *)
@@ -264,10 +260,19 @@ static int look(struct api *, const struct msgpack_object *, struct pack *out, s
 	return 0;
 }
 
+static void answer_at_once(struct api *, struct request *r)
+{
+	struct buf result = {0};
+
+	pack_nil(&(struct pack){.out = &result});
+	ctl_answer(r, 0, "", &result);
+	buf_free(&result);
+}
+
 static const struct method methods[] = {
-	{"list", METHOD_READ, .list = list},
-	{"change", METHOD_DERIVED, .change = change},
-	{"look", METHOD_READ, .read = look},
+	{"list", METHOD_READ, .list = list},          {"change", METHOD_DERIVED, .change = change},
+	{"look", METHOD_READ, .read = look},          {"status", METHOD_STATUS, .read = look},
+	{"recovery.plan", METHOD_NODE, .read = look}, {"upload.begin", METHOD_LOCAL, .local = answer_at_once},
 };
 
 const struct method *method_find(const char *name)
@@ -310,6 +315,11 @@ bool store_node(struct store *, node_id_t, struct store_node *)
 	return true;
 }
 
+bool store_awaits_level(const struct store *)
+{
+	return awaits_level;
+}
+
 uint32_t store_level(const struct store *)
 {
 	return 1;
@@ -342,6 +352,7 @@ static void answered(void *ctx, const struct reply *reply)
 	n_answers++;
 	n_of_nodes += ctx != NULL;
 	n_errors += reply->error.code != 0;
+	last_error = reply->error;
 	rows_told = (unsigned)unpack_count(rows);
 	for (size_t i = 0; i < rows_told && unpack_is_array(rows); i++) {
 		assert_true(unpack_u64(unpack_at(rows, 0), &first) && unpack_u64(unpack_at(rows, i), &row));
@@ -410,7 +421,7 @@ static int set_up(void **)
 	now = USEC_PER_SEC;
 	n_documents = ROWS;
 	n_answers = n_of_nodes = n_errors = n_proposed = n_begun = n_overtaken = rows_told = 0;
-	is_follower = false;
+	is_follower = awaits_level = false;
 	queued = n_frames = 0;
 	api.is_founding = is_founding;
 	ctl = ctl_new(&api);
@@ -562,10 +573,39 @@ static void clients_leave_the_link_to_leases(void **)
 	assert_int_equal(n_errors, 0);
 }
 
+static void an_old_state_serves_only_status_and_recovery(void **)
+{
+	static const char *const asked[] = {"look", "change", "upload.begin", "status", "recovery.plan"};
+
+	awaits_level = true;
+	for (size_t i = 0; i < ARRAY_LEN(asked); i++)
+		ask(NET_ROLE_ADMIN, asked[i]);
+	(void)finish();
+	assert_int_equal(n_answers, 2);
+	assert_int_equal(n_begun, 0);
+	awaits_level = false;
+	(void)finish();
+	assert_int_equal(n_answers, ARRAY_LEN(asked));
+	assert_int_equal(n_errors, 0);
+}
+
+static void a_request_that_awaits_the_level_in_vain_can_be_retried(void **)
+{
+	awaits_level = true;
+	ask(NET_ROLE_NODE, "change");
+	now += 60 * USEC_PER_SEC;
+	(void)finish();
+	assert_int_equal(last_error.code, PROTO_E_NO_LEADER);
+	assert_non_null(strstr(last_error.text, "release " RELEASE_LOWEST " or newer"));
+	assert_int_equal(n_proposed, 0);
+}
+
 int main(void)
 {
 #define TEST(t) cmocka_unit_test_setup_teardown(t, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
+		TEST(an_old_state_serves_only_status_and_recovery),
+		TEST(a_request_that_awaits_the_level_in_vain_can_be_retried),
 		TEST(a_long_list_takes_several_turns),
 		TEST(a_long_change_becomes_one_entry),
 		TEST(an_overtaken_change_is_planned_again),
