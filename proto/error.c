@@ -74,22 +74,9 @@ int proto_error_reference(struct err *e, int code, const char *field)
 
 struct err_keys proto_error_guess(int code, const char *text)
 {
-	static const struct {
-		int code;
-		const char *phrase, *detail;
-	} of_level_15[] = {
-		{PROTO_E_CONFLICT, " since revision ", DETAIL_MODIFIED},
-		{PROTO_E_INVALID, "not found", DETAIL_REFERENCE},
-		{PROTO_E_DENIED, "policy '", DETAIL_POLICY},
-		{PROTO_E_INVALID, "unknown kind", DETAIL_UNKNOWN_KIND},
-		{PROTO_E_INVALID, "encrypted requires", DETAIL_ENCRYPTION_OFF},
-	};
-	struct err e = {0};
-
-	for (size_t i = 0; i < ARRAY_LEN(of_level_15); i++)
-		if (code == of_level_15[i].code && strstr(text, of_level_15[i].phrase))
-			(void)err_detail(&e, code, of_level_15[i].detail);
-	return e.keys;
+	if (code == PROTO_E_CONFLICT && strstr(text, " since revision "))
+		return (struct err_keys){.detail = DETAIL_MODIFIED};
+	return (struct err_keys){0};
 }
 
 int proto_error_read(const struct msgpack_object *error, struct err *e)
