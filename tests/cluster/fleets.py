@@ -10,6 +10,7 @@ import previous_release
 import rpc
 
 CALL, REPLY, PING, ENROL, REPORT, OFFER, RESULT = range(1, 8)
+LOWEST_LEVEL = previous_release.current_level("CLUSTER_LEVEL_LOWEST")
 NO_MONTHS = ("", 0, 0, 0, "", 0, 0) * 2
 
 
@@ -67,9 +68,8 @@ class Peer:
         self.send(PING, 0)
         return self.receive() == [PING, 0]
 
-    def report(self, alert="", compliance=(0, 0, 0), months=NO_MONTHS):
+    def report(self, alert="", compliance=(0, 0, 0), months=NO_MONTHS, level=LOWEST_LEVEL):
         """@months are the fields of each struct fleet_month."""
-        level = previous_release.current_level("CLUSTER_LEVEL_LOWEST")
         self.send(REPORT, "0.12.0", "viewer", 3, 3, 1, 1, int(bool(alert)), 0, alert, True, 0, *compliance, level,
                   False, False, *[0] * 7, *months, level, "", False, False, 0, 0, False, False, False)
         assert self.ping()

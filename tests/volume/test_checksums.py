@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """P9 on real engines: data is damaged behind their backs, and no reader gets a wrong byte (V43 to V45)."""
 import collections

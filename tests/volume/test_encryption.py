@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Encrypted volumes on real engines (B17): the format as docs/internals/disk-format.md describes it,
 checked with another library, and

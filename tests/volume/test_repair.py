@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Every reader of a replica meets an unreadable sector (V39 to V41); scheduled scrubs across restarts."""
 import errno

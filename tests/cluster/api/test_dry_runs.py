@@ -123,7 +123,7 @@ class Case(unittest.TestCase):
 
     def context(self, role: str) -> str:
         path = "%s/%s.kedge" % (self.c.root, role)
-        self.c.command(1, "cert", "issue", role, "--role", role, "-f", path)
+        self.c.command(1, "cert", "issue", role, "--role", role, "--output", path)
         return " --context " + path
 
 
@@ -143,7 +143,7 @@ class Commands(Case):
         for line in ("vm stop web", "vm kill web", "vm restart web", "vm move web", "vm isolate web", "vm rm web",
                      "delete volume data", "volume unexport data", "volume verify data --primary-wins",
                      "image rm noise",
-                     "volume force data --node n1 --accept-data-loss", "volume unlock data --accept-data-loss",
+                     "volume force data --node n1 --accept-data-loss", "volume abandon-restore data --accept-data-loss",
                      "node drain n3", "node remove n3", "node fence-ack n3", "node reboot n3", "node sleep n3",
                      "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
                      "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off",
@@ -153,7 +153,8 @@ class Commands(Case):
                      "token --replace n3", "node disks n1 --clear", "site sync x", "vm insert web noise"):
             self.refused(line + viewer, "permission denied")
         for line in ("vm stop x", "vm kill x", "vm restart x", "vm move x", "vm isolate x", "vm rm x", "image rm x",
-                     "volume unexport x", "volume verify x", "volume unlock x --accept-data-loss", "node drain x",
+                     "volume unexport x", "volume verify x", "volume abandon-restore x --accept-data-loss",
+                     "node drain x",
                      "node drain x --force", "node remove x", "node fence-ack x", "node reboot x", "node sleep x",
                      "job cancel x", "patch-plan cancel x", "site handover x", "site failover x", "context rm x",
                      "site failover x --end-test", "fleet revert x", "vm eject x", "vm insert web x", "site sync x",

@@ -159,7 +159,7 @@ class Downloads(JobCase):
 
     def test_operator_downloads_on_the_client(self):
         server, path = self.server(body=gzip.compress(DISK)), self.c.node(1).dir + "/operator.kedge"
-        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", path)
+        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "--output", path)
         add = ("--context", path, "image", "add", "otto")
         self.refused(6, "denied", *add, *server.source, "--download", "cluster")
         self.assertEqual(server.requests, [])

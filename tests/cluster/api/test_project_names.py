@@ -58,12 +58,12 @@ class Case(harness.ClusterCase):
         self.cluster = self.c = self.enterContext(harness.NoGuests(self.nodes, name=type(self).__name__))
         self.c.wait_ready()
         self.clients: dict[str, rpc.Client] = {}
-        self.c.command(1, "cert", "issue", "root", "-f", self.c.root + "/admin", "--role", "admin")
+        self.c.command(1, "cert", "issue", "root", "--output", self.c.root + "/admin", "--role", "admin")
         for project in (OLD, NEW):
             self.put({"kind": "project", "name": project, "networks": ["lan"]},
                      vm("only-" + project, project, labels={"os": "debian"}))
-            self.c.command(1, "cert", "issue", "only-" + project, "-f", self.c.root + "/" + project, "--role", "admin",
-                           "--project", project)
+            self.c.command(1, "cert", "issue", "only-" + project, "--output", self.c.root + "/" + project,
+                           "--role", "admin", "--project", project)
         self.addCleanup(self.disconnect)
 
     @classmethod

@@ -67,7 +67,7 @@ class Case(harness.ClusterCase):
     @classmethod
     def issue(cls, name, role, within=None):
         path = os.path.join(cls.cluster.root, name + ".kedge")
-        cls.cluster.command(1, "cert", "issue", name, "-f", path, "--role", role,
+        cls.cluster.command(1, "cert", "issue", name, "--output", path, "--role", role,
                             *(["--project", within] if within else []))
         return path
 

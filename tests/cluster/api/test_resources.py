@@ -59,7 +59,7 @@ class Requests(harness.ClusterCase):
     def context(self, role):
         path = os.path.join(self.c.root, role + ".kedge")
         if not os.path.exists(path):
-            self.c.command(1, "cert", "issue", "the-" + role, "-f", path, "--role", role)
+            self.c.command(1, "cert", "issue", "the-" + role, "--output", path, "--role", role)
         return path
 
     def follower(self):

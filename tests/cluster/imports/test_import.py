@@ -285,7 +285,7 @@ class Formats(WithCluster):
                   "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "model": "e1000", "unplugged": True}]}
         self.c.apply(1, json.dumps({"kind": "vm", "name": "full", "run": False, "memory": "64MiB", "rng": True,
                                     "disks": [{"name": "root", "size": "1MiB"}], **fields}))
-        self.assertIn("left out: rng, model", self.run_kedge("export", "full", "--to", "full.ova").stderr)
+        self.assertIn("left out: rng, model", self.run_kedge("export", "full", "--output", "full.ova").stderr)
         self.assertIn(b">vmware.sata.ahci<", (self.dir / "full.ova").read_bytes())
         found = yaml.safe_load(self.kedge("import", "full.ova", "--dry-run")["documents"])
         self.assertEqual({key: found[key] for key in fields}, fields)
@@ -300,7 +300,7 @@ class Formats(WithCluster):
         self.write("a.vmx", appliances.VMX.format(name="mixed", disk="sub/a.vmdk", mac="00:0c:29:00:00:02"))
         self.kedge("import", "a.vmx", "--yes")
         self.assert_volume("mixed.disk0", first + bytes(MIB) + second)
-        self.kedge("export", "mixed", "--to", "b.ova")
+        self.kedge("export", "mixed", "--output", "b.ova")
         again = self.kedge("import", "b.ova", "--dry-run")["documents"]
         self.assertEqual(re.sub("bios-.*\n|, model: e1000", "", again),
                          self.kedge("import", "a.vmx", "--dry-run")["documents"])
@@ -323,17 +323,17 @@ class Formats(WithCluster):
         data = content(5) + b"tail" * 1024
         self.write("a.img", data)
         self.kedge("import", self.write("a.ovf", ovf("out", [None, "a.img"], len(data))), "--yes")
-        self.refused("--disk disk0", "export", "out", "--to", "a.qcow2")
+        self.refused("--disk disk0", "export", "out", "--output", "a.qcow2")
         for name, driver in (("a.qcow2", "qcow2"), ("a.vmdk", "vmdk"), ("a.vhdx", "vhdx")):
-            self.kedge("export", "out", "--to", name, "--disk", "disk1")
+            self.kedge("export", "out", "--output", name, "--disk", "disk1")
             self.assert_same(appliances.to_raw(self.dir / name, driver), data, name)
-        self.refused("already exists", "export", "out", "--to", self.write("a.vhd", "old"), "--disk", "disk1")
-        self.kedge("export", "out", "--to", "a.vhd", "--disk", "disk1", "--force")
+        self.refused("already exists", "export", "out", "--output", self.write("a.vhd", "old"), "--disk", "disk1")
+        self.kedge("export", "out", "--output", "a.vhd", "--disk", "disk1", "--force")
         vhd = (self.dir / "a.vhd").read_bytes()
         self.assert_same(vhd[:-512], data.ljust(5 * MIB, b"\0"), "Azure needs whole MiB")
         self.assertEqual(struct.unpack(">8s40xQ4xI", vhd[-512:-448]), (b"conectix", 5 * MIB, 2))
-        self.refused("not found", "export", "absent", "--to", "b.ova")
-        self.refused("ending in .ova", "export", "out", "--to", "b.zip")
+        self.refused("not found", "export", "absent", "--output", "b.ova")
+        self.refused("ending in .ova", "export", "out", "--output", "b.zip")
 
     def test_faulty_disks(self):
         def made(name, driver, options=None):
@@ -460,7 +460,7 @@ class Formats(WithCluster):
         self.kedge("import", self.write("a.ovf", ovf("stop", [None, "a.vmdk"])), "--yes", "--name", "complete")
         before = self.leftovers()
         for number in (signal.SIGINT, signal.SIGTERM):
-            for args in (("import", "a.ovf", "--yes"), ("export", "complete", "--to", "a.ova")):
+            for args in (("import", "a.ovf", "--yes"), ("export", "complete", "--output", "a.ova")):
                 self.assert_one_line(self.interfered(number, *args), "interrupted")
                 self.assertEqual(self.leftovers(), before)
 
@@ -483,7 +483,8 @@ class Formats(WithCluster):
 
     def test_export_keeps_a_file_that_appears_meanwhile(self):
         self.kedge("import", self.write("a.ovf", ovf("late", [None])), "--yes")
-        said = self.interfered(0, "export", "late", "--to", "a.qcow2", meanwhile=lambda: self.write("a.qcow2", "mine"))
+        said = self.interfered(0, "export", "late", "--output", "a.qcow2",
+                               meanwhile=lambda: self.write("a.qcow2", "mine"))
         self.assert_one_line(said, "a.qcow2: File exists")
         self.assertEqual((self.dir / "a.qcow2").read_text(), "mine")
         self.assertEqual(sorted(path.name for path in self.dir.iterdir()), ["a.ovf", "a.qcow2"])
@@ -492,7 +493,7 @@ class Formats(WithCluster):
         self.write("a.vmdk", self.stream(16))
         self.write("a.ovf", ovf("retried", ["a.vmdk"]))
         self.assertIn("starting again", self.interfered(0, "import", "a.ovf", "--yes"))
-        self.assertIn("starting again", self.interfered(0, "export", "retried", "--to", "a.qcow2"))
+        self.assertIn("starting again", self.interfered(0, "export", "retried", "--output", "a.qcow2"))
         self.assert_same(appliances.to_raw(self.dir / "a.qcow2", "qcow2"), content(16), "a.qcow2")
 
     def test_prompt_and_progress(self):
@@ -525,7 +526,7 @@ class Guest(WithCluster):
         console = pathlib.Path(self.c.node(1).dir, "console/boots.log")
         self.c.wait_for(lambda: b"imported" in console.read_bytes() and self.c.vm(1, "boots")["state"] == "running",
                         120, "the boot sector has run")
-        self.assertTrue(self.kedge("export", "boots", "--to", "a.vhdx")["running"])
+        self.assertTrue(self.kedge("export", "boots", "--output", "a.vhdx")["running"])
         self.assert_same(appliances.to_raw(self.dir / "a.vhdx", "vhdx"), data, "a.vhdx")
 
 
@@ -534,7 +535,7 @@ class Remote(WithCluster):
 
     def context(self, role):
         path = self.dir / (role + ".kedge")
-        self.c.command(1, "cert", "issue", role, "--role", role, "-f", str(path))
+        self.c.command(1, "cert", "issue", role, "--role", role, "--output", str(path))
         return path
 
     def test_round_trip_from_a_workstation_without_root(self):
@@ -548,7 +549,7 @@ class Remote(WithCluster):
         subprocess.run(["chown", "-R", "65534", self.dir], check=True)
         user = {"program": self.dir / "kedge", "user": 65534, "group": 65534, "extra_groups": []}
         self.kedge("import", "a.ova", "--yes", **user)
-        self.kedge("export", "far", "--to", "b.ova", **user)
+        self.kedge("export", "far", "--output", "b.ova", **user)
 
         with tarfile.open(self.dir / "b.ova") as archive:
             members = {member.name: archive.extractfile(member).read() for member in archive}
@@ -568,14 +569,14 @@ class Remote(WithCluster):
         self.kedge("import", self.write("a.ovf", ovf("relayed", ["a.img"])), "--yes")
         replicas = {r["node"] for r in disks.volume(self.c, 1, "relayed.disk0")["replicas"]}
         self.env["KEDGE_DIR"] = next(node.dir for node in self.c.nodes if node.name not in replicas)
-        self.kedge("export", "relayed", "--to", "a.qcow2")
+        self.kedge("export", "relayed", "--output", "a.qcow2")
         self.assert_same(appliances.to_raw(self.dir / "a.qcow2", "qcow2"), content(12), "a.qcow2")
 
     def test_streams_need_an_admin_and_detect_repetition(self):
         self.write("a.img", content(13))
         self.kedge("import", self.write("a.ovf", ovf("guarded", ["a.img"])), "--yes")
         operator = ("--context", str(self.context("operator")))
-        self.refused("requires the role admin", "export", "guarded", "--to", "a.qcow2", *operator)
+        self.refused("requires the role admin", "export", "guarded", "--output", "a.qcow2", *operator)
         self.refused("requires the role admin", "import", "a.ovf", "--name", "other", "--yes", *operator)
 
         client = rpc.Client(self.c.node(1).listen, str(self.context("admin")), timeout=120)
@@ -623,7 +624,7 @@ class Pipelined(WithCluster):
         self.assertEqual(imported.returncode, 0, imported.stderr)
         self.assertNotIn("starting again", imported.stderr)
         self.assert_volume("stalled.disk0", data)
-        self.kedge("export", "stalled", "--to", "a.qcow2", *remote)
+        self.kedge("export", "stalled", "--output", "a.qcow2", *remote)
         self.assert_same(appliances.to_raw(self.dir / "a.qcow2", "qcow2"), data, "a.qcow2")
 
     def test_offsets_and_records_with_another_tls_library(self):

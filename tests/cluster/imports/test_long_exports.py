@@ -45,7 +45,7 @@ class Names(test_import.WithCluster):
         name, longest, content = "shop-12-windows-server-2022", "x" * 48, random.randbytes(4 * MIB)
         appliances.convert(content, self.dir / "a.vmdk", "vmdk", test_import.STREAM)
         self.kedge("import", self.write("a.ovf", appliances.ovf(name, ["a.vmdk"])), "--yes")
-        self.kedge("export", name, "--to", "b.ova")
+        self.kedge("export", name, "--output", "b.ova")
         self.kedge("delete", "vm", name)
         self.kedge("import", "b.ova", "--name", longest, "--yes")
         self.assert_volume(longest + ".disk0", content)

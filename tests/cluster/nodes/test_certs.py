@@ -50,7 +50,7 @@ class Case(unittest.TestCase):
         """Repeated if an election has kept it out of the list."""
         def attempt():
             file = "%s/%s-%d.kedge" % (self.c.root, name, time.monotonic_ns())
-            return not self.c.command(i, "cert", "issue", name, "-f", file, *options).stderr and file
+            return not self.c.command(i, "cert", "issue", name, "--output", file, *options).stderr and file
 
         return self.c.wait_for(attempt, 60, "a certificate is issued")
 
@@ -476,7 +476,7 @@ class PreviousRelease(unittest.TestCase):
     def test_nodes_and_clients_of_both_releases(self):
         c = self.c = self.enterContext(self.Cluster(2, "certs-upgrade"))
         old, new, before = c.root + "/old", c.root + "/new", certs.load(certs.path(c, 1, "node.crt"))
-        self.assertEqual(self.old_kedge("cert", "issue", "otto", "--expires", "3650d", "-f", old).returncode, 0)
+        self.assertEqual(self.old_kedge("cert", "issue", "otto", "--expires", "3650d", "--output", old).returncode, 0)
         with certs.shifted(c, 9 * YEAR + 100 * DAY):
             self.upgrade(1)
         c.wait_for(lambda: certs.load(certs.path(c, 1, "node.crt")) != before, 30, "n1 renews its certificate")
@@ -490,7 +490,7 @@ class PreviousRelease(unittest.TestCase):
         c.wait_for(lambda: "is revoked" in self.old_kedge("status", "--context", old).stderr, 30, "it is refused")
         certs.rotate(c, 1)
         certs.wait_rotated(c, (1, 2))
-        c.command(1, "cert", "issue", "anna", "-f", new)
+        c.command(1, "cert", "issue", "anna", "--output", new)
         self.assertEqual(self.old_kedge("status", "--context", new).returncode, 0)
 
 
@@ -505,7 +505,7 @@ class Page(test_ui.UiCase):
     def test_revoke_and_rotate(self):
         c, b = self.c, self.b
         certs.wait_pinned(c)
-        c.command(1, "cert", "issue", "otto", "-f", c.root + "/otto")
+        c.command(1, "cert", "issue", "otto", "--output", c.root + "/otto")
         self.log_in()
         for link in ("Settings", "Security", "Certificates"):
             b.click(link)

@@ -167,7 +167,8 @@ class ThreeNodes(Case):
         certs.rotate(c, 1)
         certs.wait_rotated(c, (1, 2, 3))
         issued, admin = c.root + "/anna.kedge", c.path(1, "admin.kedge")
-        c.wait_for(lambda: c.command(2, "cert", "issue", "anna", "-f", issued), DEADLINE, "the CLI reads the CA key")
+        c.wait_for(lambda: c.command(2, "cert", "issue", "anna", "--output", issued), DEADLINE,
+                   "the CLI reads the CA key")
         admin.write_text("address=%s\nca=pki/ca.crt\ncert=pki/admin.crt\nkey=pki/admin.key\n" % c.node(1).listen)
         for context in (issued, str(admin)):
             c.wait_for(lambda context=context: c.command(1, "status", "--context", context), DEADLINE, context)
@@ -209,7 +210,7 @@ class OneNode(Case):
             c.start(1)
             c.wait_for(lambda seen=seen: c.log_text(1).count(waiting) > seen, DEADLINE, "start %d is locked" % count)
             c.kill_node(1)
-            issue = c.command(1, "cert", "issue", "anna", "-f", c.root + "/anna.kedge", check=False)
+            issue = c.command(1, "cert", "issue", "anna", "--output", c.root + "/anna.kedge", check=False)
             self.assertIn("locked", issue.stderr)
         self.assertEqual(c.contents(1), before)
         storage_key.cache(c.path(1), key)

@@ -60,7 +60,7 @@ class Bundle(harness.ClusterCase):
     def bundle(self, *args):
         """The files, and the names of the cluster's parts that failed."""
         path = pathlib.Path(self.c.root, "bundle-%d.tar.gz" % next(NUMBERS))
-        result = self.c.kedge(1, "support-bundle", "--to", str(path), *args)
+        result = self.c.kedge(1, "support-bundle", "--output", str(path), *args)
         self.assertEqual((path.stat().st_size, path.stat().st_mode & 0o777), (result["bytes"], 0o600))
         files = members(path.read_bytes())
         self.assertEqual([(name, line) for name, text in files.items() for line in text.splitlines()
@@ -84,7 +84,7 @@ class Bundle(harness.ClusterCase):
 
     def test_a_remote_user_gets_only_what_the_role_allows(self):
         context = self.c.root + "/otto.kedge"
-        self.c.command(1, "cert", "issue", "otto", "--role", "viewer", "--project", "shop", "-f", context)
+        self.c.command(1, "cert", "issue", "otto", "--role", "viewer", "--project", "shop", "--output", context)
         files, failed = self.bundle("--context", context)
         self.assertIn("cluster/resources/user.json", failed)
         self.assertEqual(files["cluster/resources/vm.json"]["resources"], [])
@@ -97,12 +97,13 @@ class Bundle(harness.ClusterCase):
         subprocess.run(argv, cwd=directory, check=True, capture_output=True)
         (path,) = directory.glob("kedge-support-*.tar.gz")
         before = path.read_bytes()
-        for args, error in ((("--to", path), "already exists"), (("--to", "missing/a"), "No such file"),
-                            (("--to", "-", "--json"), "omit --json"), (("--to", "b", "--dir", "none"), "--context")):
+        for args, error in ((("--output", path), "already exists"), (("--output", "missing/a"), "No such file"),
+                            (("--output", "-", "--json"), "omit --json"),
+                            (("--output", "b", "--dir", "none"), "--context")):
             done = subprocess.run([*argv, *args], cwd=directory, capture_output=True, text=True, check=False)
             self.assertTrue(done.returncode != 0 and error in done.stderr, done)
         self.assertEqual((os.listdir(directory), path.read_bytes()), ([path.name], before))
-        piped = subprocess.run([*argv, "--to", "-"], check=True, capture_output=True).stdout
+        piped = subprocess.run([*argv, "--output", "-"], check=True, capture_output=True).stdout
         self.assertEqual(members(piped).keys(), members(before).keys())
 
     def test_z_without_a_quorum_and_without_kedged(self):

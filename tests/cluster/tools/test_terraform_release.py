@@ -60,7 +60,7 @@ class Release(tofu.Case):
         files = subprocess.run(["git", "-C", harness.ROOT, "archive", previous_release.COMMIT, "deploy/terraform",
                                 "deploy/go"], capture_output=True, check=True).stdout
         with tarfile.open(fileobj=io.BytesIO(files)) as archive:
-            archive.extractall(source, filter="data")
+            archive.extractall(source)
         subprocess.run([source / "deploy/terraform/build.sh", "--kedge", kedge, "--mirror", source / "mirror"],
                        check=True, timeout=1800)
         schema = json.loads(subprocess.run([kedge, "schema"], capture_output=True, check=True).stdout)

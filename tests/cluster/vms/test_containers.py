@@ -126,7 +126,7 @@ class Running(Containers):
                                r"devices at 10\.91\.0\.\d+ for 0\nfound 0")
         self.assertNotIn("s3cret", self.run_kedge("get", "vm", "app") + self.run_kedge("vm", "show", "app", "--json"))
         self.assertIn("in use by VM 'app'", self.refused("secret", "rm", "pin"))
-        self.run_kedge("support-bundle", "--to", c.root + "/bundle.tar.gz")
+        self.run_kedge("support-bundle", "--output", c.root + "/bundle.tar.gz")
         self.assertNotRegex(subprocess.check_output(["tar", "-xOf", c.root + "/bundle.tar.gz"]),
                             b"GREETING|two words|s3cret")
 
@@ -241,7 +241,7 @@ class Images(Containers):
         for name in ("east", "west"):
             context = "%s/%s.kedge" % (self.c.root, name)
             self.c.apply(1, "kind: project\nname: %s\n" % name)
-            self.run_kedge("cert", "issue", name, "--role", "admin", "--project", name, "-f", context)
+            self.run_kedge("cert", "issue", name, "--role", "admin", "--project", name, "--output", context)
             self.run_kedge("apply", "-f", "-", "--context", context,
                            text="{kind: secret, name: %s-key, value: x}\n---\n" % name + text % (name, name))
             images = self.c.kedge(1, "image", "ls", "--context", context)["images"]
@@ -301,7 +301,7 @@ class Images(Containers):
     def test_secrets_need_the_right_to_use_them(self):
         c = self.c
         context = c.root + "/operator.kedge"
-        self.run_kedge("cert", "issue", "otto", "--role", "operator", "-f", context)
+        self.run_kedge("cert", "issue", "otto", "--role", "operator", "--output", context)
         text = self.document("guarded", self.plain, "  secrets: [token]\n")
         self.assertIn("secret 'token' not found", self.refused("apply", "-f", "-", text=text))
         c.apply(1, text + "---\nkind: secret\nname: token\nvalue: t\n")

@@ -24,9 +24,13 @@ from unprivileged import uid_of
 UIDS = range(2100100000, 2100100256)
 # A node that has just restarted has not reported its accelerator, and a busy machine can delay a switchover.
 PASSING = re.compile("uses another accelerator|the switchover took more than")
-# Tries each VERB:OBJECT, and prints those that succeed. Any error but a refusal ends it.
+# Becomes the user UID and the group GID, who may be unable to read this Python. Then it tries each VERB:OBJECT, and
+# prints those that succeed. Any error but a refusal ends it.
 PROBE = """
 import nbd, os, socket, sys
+os.setgroups([])
+os.setgid(int(sys.argv[2]))
+os.setuid(int(sys.argv[1]))
 def volume(name):
     handle = nbd.NBD()
     handle.set_opt_mode(True)
@@ -38,7 +42,7 @@ def volume(name):
         raise PermissionError from error
 verbs = {"signal": lambda pid: os.kill(int(pid), 0), "read": lambda path: os.open(path, os.O_RDONLY), "volume": volume,
          "follow": os.readlink, "connect": lambda path: socket.socket(socket.AF_UNIX).connect(path)}
-for attempt in sys.argv[1:]:
+for attempt in sys.argv[3:]:
     verb, target = attempt.split(":", 1)
     try:
         verbs[verb](target)
@@ -49,8 +53,9 @@ for attempt in sys.argv[1:]:
 
 
 def allowed(uid, attempts):
-    done = subprocess.run([sys.executable, "-c", PROBE, *attempts], user=uid, extra_groups=[], cwd="/", text=True,
-                          group=grp.getgrnam(unprivileged.GROUP).gr_gid, capture_output=True, check=False, timeout=120)
+    ids = str(uid), str(grp.getgrnam(unprivileged.GROUP).gr_gid)
+    done = subprocess.run([sys.executable, "-c", PROBE, *ids, *attempts], cwd="/", text=True, capture_output=True,
+                          check=False, timeout=120)
     assert done.returncode == 0, done.stderr
     return done.stdout.split()
 

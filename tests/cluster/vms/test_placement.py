@@ -183,7 +183,7 @@ class Placement(harness.ClusterCase):
     def test_a_project_learns_nothing_and_blocks_nothing(self):
         c = self.c
         context = os.path.join(c.root, "member.json")
-        c.command(1, "cert", "issue", "otto", "-f", context, "--role", "operator", "--project", "shop")
+        c.command(1, "cert", "issue", "otto", "--output", context, "--role", "operator", "--project", "shop")
         c.apply(1, self.vm("hidden", "nodes: [n1], anti-affinity: {group: g}, after: [till]"))
         c.command(1, "--context", context, "apply", "-f", "-",
                   text=STOPPED % ("till", "anti-affinity: {group: g}, after: [hidden]"))

@@ -167,7 +167,7 @@ class WithoutHotPlug(harness.ClusterCase):
                 clients.submit(c.command, 1, "vm", "exec", "old", "--", "true", check=False)
             c.holds_for(is_pending, 15, "it still waits while the agent does not respond")
         self.assertIn("no response after 10 s", c.command(1, "vm", "exec", "old", "--", "true", check=False).stderr)
-        c.command(1, "vm", "screenshot", "old", "-f", c.root + "/old.png")
+        c.command(1, "vm", "screenshot", "old", "--output", c.root + "/old.png")
 
 
 class Cgroups(harness.ClusterCase):

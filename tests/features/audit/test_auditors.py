@@ -20,7 +20,7 @@ class Case(test_audit.AuditCase):
     nodes = 1
 
     def context(self, name: str, role: str) -> tuple[str, str]:
-        self.c.command(1, "cert", "issue", name, "--role", role, "-f", f"{self.c.root}/{name}")
+        self.c.command(1, "cert", "issue", name, "--role", role, "--output", f"{self.c.root}/{name}")
         return "--context", f"{self.c.root}/{name}"
 
     def status_of(self, command: str, *args: str) -> int:
@@ -151,7 +151,7 @@ class Upgrade(unittest.TestCase):
 
         c = self.enterContext(previous_release.Cluster(2, "auditors"))
         upgrade(1)
-        c.command(1, "cert", "issue", "anna", "--role", "admin", "-f", c.root + "/anna")
+        c.command(1, "cert", "issue", "anna", "--role", "admin", "--output", c.root + "/anna")
         self.assertEqual(credentials("before"), {"certificate"})
         c.wait_for(lambda: c.command(2, "audit", "verify", check=False).returncode == 0, 60, "the trail is intact")
         upgrade(2)

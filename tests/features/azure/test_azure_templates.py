@@ -138,7 +138,7 @@ class Templates(unittest.TestCase):
         self.assertEqual(done.stdout, "")
 
     def test_a_cluster_accepts_the_documents(self):
-        options = "--to", "out", "--address", "192.0.2.80"
+        options = "--output", "out", "--address", "192.0.2.80"
         found, left_out = self.convert(SHOP.read_bytes(), *options, key=KEY + "\r\n", password="hunter2")
         self.assertEqual(list(found), ["shop", "db-1", "db-2", "web", "front"])
         self.assertEqual(found["shop"]["subnet"], "10.40.0.0/23")
@@ -211,7 +211,7 @@ class Templates(unittest.TestCase):
             "length(concat(guid('a'), utcNow(), utcNow('yy-MM')))": 57,
             "base64ToString(base64(join(createArray('a', int('2')), '-')))": "a-2", "not(bool(empty(null())))": False}
         self.convert([vm(f"v{i}", osProfile={"customData": f"[base64(string(createArray({case})))]"})
-                      for i, case in enumerate(cases)], "--to", ".")
+                      for i, case in enumerate(cases)], "--output", ".")
         self.assertEqual({case: json.loads((self.dir / f"v{i}.vm.user-data").read_text())[0]
                           for i, case in enumerate(cases)}, cases)
 

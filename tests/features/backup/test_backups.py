@@ -353,7 +353,7 @@ class Directory(StoppedVms):
         self.assertIn("cannot change", c.apply(1, text + "key: %s\n" % ("other" * 8), False).stderr)
 
         context = c.root + "/operator.kedge"
-        c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context)
+        c.command(1, "cert", "issue", "otto", "--role", "operator", "--output", context)
         self.assertIn("admin", self.refused("backup", "key", "export", "second", "--context", context))
         point = self.points("vault")[0]["id"]
         self.assertIn("administrator", self.refused("snapshot", "rm", "vault", point, "--context", context))
@@ -431,7 +431,7 @@ class Identity(StoppedVms):
     def test_only_an_admin_restores_what_needs_one(self):
         c = self.c
         operator = ("--context", c.root + "/otto.kedge")
-        self.run_kedge("cert", "issue", "otto", "--role", "operator", "-f", operator[1])
+        self.run_kedge("cert", "issue", "otto", "--role", "operator", "--output", operator[1])
         c.apply(1, "{kind: network, name: wan, bridge: br7}\n---\n{kind: vm, name: wall, memory: 64MiB, run: false, "
                    "labels: {old: 1}, networks: [{network: wan, trunk: [10], any-mac: true, forwards: true, "
                    "extra-addresses: [10.9.9.9]}], "

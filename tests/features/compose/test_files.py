@@ -28,7 +28,7 @@ class Files(stacks.Stacks):
 
     def context(self, role):
         path = f"{self.c.root}/{role}.kedge"
-        self.run_kedge("cert", "issue", role, "--role", role, "-f", path)
+        self.run_kedge("cert", "issue", role, "--role", role, "--output", path)
         return path
 
 

@@ -210,15 +210,16 @@ class WithoutLabels(moving_disks.Case):
         self.c.apply(1, "{kind: volume, name: root, size: 4MiB, replicas: 1}")
         self.create("video", 1)
         self.wait_labels()
-        superblock = (self.files(1, "video") / "meta").read_bytes()[:4096]
+        files = self.files(1, "video")
+        superblock = (files / "meta").read_bytes()[:4096]
         self.c.kill_node(1)
-        for label in self.files(1, "video") / "label", *pathlib.Path(self.c.node(1).dir).glob("volumes/*/label"):
+        for label in files / "label", *pathlib.Path(self.c.node(1).dir).glob("volumes/*/label"):
             label.unlink()
         self.assertEqual(self.names("/pools/hdd") + self.names("/volumes"), [None, None])
         self.c.start(1)
         self.io(1, "video", "read", OLD)
         self.wait_labels()
-        self.assertEqual((self.files(1, "video") / "meta").read_bytes()[:4096], superblock)
+        self.assertEqual((files / "meta").read_bytes()[:4096], superblock)
         self.wait_whole("video")
 
 

@@ -93,7 +93,7 @@ def open_with_uuid(c, uuid):
 def export(c, vm):
     """The path of the VM's root disk as a raw image."""
     path = "%s/%s.vhd" % (c.root, vm)  # a fixed VHD is raw data and a footer
-    run(c, "export", vm, "--to", path, "--disk", "root", "--decrypt", "--force")
+    run(c, "export", vm, "--output", path, "--disk", "root", "--decrypt", "--force")
     return path
 
 
@@ -347,15 +347,15 @@ class Copies(Case):
     def test_export_and_import(self):
         c, path = self.c, self.c.root + "/office.ova"
         self.define("office")
-        self.assertIn("--decrypt", self.refused(c, "export", "office", "--to", path))
+        self.assertIn("--decrypt", self.refused(c, "export", "office", "--output", path))
         self.assertEqual(glob.glob(path + "*"), [])
-        run(c, "export", "office", "--to", path, "--decrypt")
+        run(c, "export", "office", "--output", path, "--decrypt")
         self.assert_audited("office", "disk.open", "")
         self.assertNotIn("office.root", encrypted.status(c)["unencrypted_volumes"])
         self.assertIn("--decrypt", self.refused(self.plain, "import", path, "--name", "in", "--yes"))
         for site, options in ((c, ()), (self.plain, ("--decrypt",))):
             run(site, "import", path, "--name", "in", "--yes", *options)
-            run(site, "export", "in", "--to", path + ".vhd", "--decrypt", "--force")
+            run(site, "export", "in", "--output", path + ".vhd", "--decrypt", "--force")
             self.assertTrue(pathlib.Path(path + ".vhd").read_bytes().startswith(self.text.encode()))
             self.assert_volume(site, "in.disk0", site is c, self.text)
 
@@ -370,7 +370,7 @@ class Copies(Case):
         self.assertIsNone(disks.volume(plain, 1, "till.root"))
         plain.apply(1, plan % c.id + "allow-unencrypted: true\n")
         for source, destination in ((c, plain), (plain, c)):
-            run(source, "cert", "issue", "ada", "--role", "admin", "-f", source.root + "/ada.kedge")
+            run(source, "cert", "issue", "ada", "--role", "admin", "--output", source.root + "/ada.kedge")
             run(destination, "site", "failover", "shop", "--from", source.root + "/ada.kedge", "--no-start", "--yes")
             self.assert_copy(destination, "till", destination is c)
 

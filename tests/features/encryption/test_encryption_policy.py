@@ -208,7 +208,7 @@ class Site(Case):
 
         for role in ("viewer", "operator"):
             context = "%s/%s.kedge" % (self.c.root, role)
-            self.c.command(1, "cert", "issue", role, "--role", role, "-f", context)
+            self.c.command(1, "cert", "issue", role, "--role", role, "--output", context)
             shown = self.c.command(1, "encryption", "status", "--context", context).stdout
             self.assertIn("(site or hq) and tpm", shown)
             self.fails(DENIED, "admin", "encryption", "rewrap", "--context", context)
@@ -228,7 +228,7 @@ class Changes(Case):
         c = cls.cluster = Cluster(3, name="encrypted-changes", spare=2)
         c.apply(1, cls.site.provider("site") + cls.hq.provider("hq") + document("secret", "marked", value=MARKER))
         cls.key_file = pathlib.Path(c.root, "recovery-key")
-        c.command(1, "encryption", "enable", "site,hq", "--yes", "-f", str(cls.key_file), "--no-wait")
+        c.command(1, "encryption", "enable", "site,hq", "--yes", "--output", str(cls.key_file), "--no-wait")
         encrypted.wait_active(c)
 
     def setUp(self):
@@ -292,7 +292,7 @@ class Changes(Case):
     def test_the_recovery_key_is_replaced_during_an_outage(self):
         old = self.key_file.read_text()
         self.assertEqual(self.key_file.stat().st_mode & 0o777, 0o600)
-        self.fails(EXISTS, "nothing was changed", "encryption", "recovery-key", "--yes", "-f", str(self.key_file))
+        self.fails(EXISTS, "nothing was changed", "encryption", "recovery-key", "--yes", "--output", str(self.key_file))
         self.fails(INVALID, "not confirmed", "encryption", "recovery-key")
         with open("/dev/full", "wb") as full:
             self.assertNotEqual(0, subprocess.run(

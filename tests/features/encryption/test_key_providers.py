@@ -209,7 +209,7 @@ class KeyProviders(harness.ClusterCase):
 
     def test_a_container_needs_the_first_value(self):
         context = os.path.join(self.c.root, "deployer.kedge")
-        self.c.command(1, "cert", "issue", "deployer", "-f", context, "--role", "admin")
+        self.c.command(1, "cert", "issue", "deployer", "--output", context, "--role", "admin")
         self.c.apply(1, document("secret", "down-login", value="a") + self.secret("unread", "down") +
                      document("key-provider", "down", type="vault", url="https://127.0.0.1:9", secret="down-login"))
         self.remove_later("secret", "unread")
@@ -225,7 +225,7 @@ class KeyProviders(harness.ClusterCase):
                      document("key-provider", "closed", type="vault", url="https://127.0.0.1:9", secret="closed-login"))
         for name, options in (("member", ["admin", "--project", "shop"]), ("operator", ["operator"])):
             context = os.path.join(self.c.root, name + ".kedge")
-            self.c.command(1, "cert", "issue", name, "-f", context, "--role", *options)
+            self.c.command(1, "cert", "issue", name, "--output", context, "--role", *options)
             self.invalid("denied|may not|admin", self.secret("stolen", "closed", project="shop"), "--context", context)
             self.refused("denied|may not|admin", "key-provider", "test", "closed", "--context", context)
 

@@ -187,7 +187,7 @@ class ThreeSites(HubCase):
                 return f.name
 
         for name, *role in (("vera", "viewer"), ("anna", "admin"), ("mia", "admin", "--project", "default")):
-            self.c.command(1, "cert", "issue", name, "-f", os.path.join(self.c.root, name), "--role", *role)
+            self.c.command(1, "cert", "issue", name, "--output", os.path.join(self.c.root, name), "--role", *role)
         vera, anna, mia = (("--context", os.path.join(self.c.root, name)) for name in ("vera", "anna", "mia"))
         project = ("apply", "-f", write("project", "kind: project\nname: shop\n"))
         self.c.command(1, *vera, "--site", "a", "vm", "ls")

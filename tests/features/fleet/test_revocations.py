@@ -181,6 +181,17 @@ class Provider(Case):
         self.wait_ended(otto[1])
 
 
+class OutdatedSite(Case):
+    nodes = 1
+
+    def test_it_is_named_and_gets_no_call(self):
+        with fleets.Peer(self.c, "site:old", fleets.enrol(self.c, "old")) as peer:
+            peer.report(level=fleets.LOWEST_LEVEL - 1)
+            self.wait_online("old")
+            self.assertRegex(self.revoke("corp/otto").stdout, r"old +outdated .* upgrade it")
+            self.assertTrue(peer.ping())
+
+
 class PreviousRelease(Case):
     nodes = 1
     slow = True

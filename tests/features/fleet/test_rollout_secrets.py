@@ -68,7 +68,7 @@ class OwnSite(test_fleet.HubCase):
         for command in (["fleet", "status"], ["fleet", "status", "a"], ["status"], ["events"], ["audit", "ls"]):
             self.assertNotIn(VALUE, json.dumps(self.c.kedge(1, *command)))
         bundle = pathlib.Path(self.c.root, "bundle.tar.gz")
-        self.c.command(1, "support-bundle", "--to", str(bundle))
+        self.c.command(1, "support-bundle", "--output", str(bundle))
         self.assertNotIn(VALUE.encode(), gzip.decompress(bundle.read_bytes()))
         bundle.unlink()
 

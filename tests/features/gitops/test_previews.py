@@ -115,7 +115,7 @@ class Previews(harness.ClusterCase):
 
         own, context = vm("own", project="lab", run=False, disks=[]), self.c.root + "/lab.kedge"
         self.c.command(1, "project", "create", "lab")
-        self.c.command(1, "cert", "issue", "lab", "--role", "operator", "--project", "lab", "-f", context)
+        self.c.command(1, "cert", "issue", "lab", "--role", "operator", "--project", "lab", "--output", context)
         self.follow(own, vm("hidden", run=False, disks=[]))
         self.commit(own)
         done = diff()

@@ -244,7 +244,7 @@ class Login(harness.ClusterCase):
                            (["--fingerprint", fingerprint[:32]], "64 hexadecimal"),
                            (["--ca", self.idp.path + "/cert.pem"], "not from this CA")):
             self.assertIn(text, self.laptop.run("login", address, *args).stderr)
-        self.c.command(1, "cert", "issue", "other", "-f", self.laptop.home + "/other.kedge")
+        self.c.command(1, "cert", "issue", "other", "--output", self.laptop.home + "/other.kedge")
         self.laptop.ok("context", "add", "shop", self.laptop.home + "/other.kedge")
         self.assertIn("already exists", self.laptop.run(*self.laptop.login_arguments(1)).stderr)
         self.assertEqual(self.idp.call("/test/counts").get("/device/auth"), started)

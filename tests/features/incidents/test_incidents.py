@@ -192,15 +192,15 @@ class OneNode(StandIns):
                            (("incident", "show", "x"), "number"), (("incident", "show", str(2 ** 64 - 1)), "not found"),
                            (("availability", "--month", "2026-13"), "YYYY-MM"),
                            (("availability", "--month", "9999-01"), "YYYY-MM"),
-                           (("availability", "--target", "101"), "percentage"),
-                           (("availability", "--target", "nan"), "percentage")):
+                           (("availability", "--availability-target", "101"), "percentage"),
+                           (("availability", "--availability-target", "nan"), "percentage")):
             with self.subTest(args):
                 self.assertIn(text, self.c.command(1, *args, check=False).stderr)
 
     def test_a_project_sees_only_its_part(self):
         c, member = self.c, ("--context", self.c.root + "/member.kedge")
         c.apply(1, "kind: project\nname: lab\n")
-        c.command(1, "cert", "issue", "member", "--role", "viewer", "--project", "lab", "-f", member[1])
+        c.command(1, "cert", "issue", "member", "--role", "viewer", "--project", "lab", "--output", member[1])
         self.create("ours", project="lab")
         self.create("theirs")
         hidden = self.crash("theirs")

@@ -137,7 +137,7 @@ class State(Sets):
 
     def operator(self, name):
         context = os.path.join(self.c.root, name + ".kedge")
-        self.c.command(1, "cert", "issue", name, "--role", "operator", "-f", context)
+        self.c.command(1, "cert", "issue", name, "--role", "operator", "--output", context)
         return context
 
     def test_only_an_admin_deletes_the_snapshot(self):

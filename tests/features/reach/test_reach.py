@@ -222,7 +222,7 @@ class Guests(Shop):
 
         def member(role):
             path = os.path.join(c.root, role + ".kedge")
-            c.command(1, "cert", "issue", role, "-f", path, "--role", role, "--project", "shop")
+            c.command(1, "cert", "issue", role, "--output", path, "--role", role, "--project", "shop")
             return "--context", path
         operator, viewer = member("operator"), member("viewer")
         self.expect("app 10.9.0.9:22", FAILS, "host", "10.9.0.9 does not respond", *operator)

@@ -60,7 +60,7 @@ class Sites(unittest.TestCase):
         for c in (cls.a, cls.b):
             c.id = c.kedge(1, "site", "vms")["cluster"]
             c.context = c.root + "/admin.kedge"
-            run(c, "cert", "issue", "ada", "--role", "admin", "-f", c.context)
+            run(c, "cert", "issue", "ada", "--role", "admin", "--output", c.context)
 
     @classmethod
     def open(cls, nodes, name):
@@ -246,13 +246,13 @@ class StoppedVms(Sites):
 
         def lose_the_plan():
             run(b, "recovery-plan", "rm", "torn")
-            self.assertIn("standby", self.refused(b, "volume", "unlock", "torn.root", "--accept-data-loss"))
+            self.assertIn("standby", self.refused(b, "volume", "abandon-restore", "torn.root", "--accept-data-loss"))
             b.delete("torn")
 
         self.interrupt_update("torn", pack, lose_the_plan)
         self.assertTrue(disks.volume(b, None, "torn.root")["filling"])
-        self.assertIn("--accept-data-loss", self.refused(b, "volume", "unlock", "torn.root"))
-        run(b, "volume", "unlock", "torn.root", "--accept-data-loss")
+        self.assertIn("--accept-data-loss", self.refused(b, "volume", "abandon-restore", "torn.root"))
+        run(b, "volume", "abandon-restore", "torn.root", "--accept-data-loss")
         self.assertFalse(disks.volume(b, None, "torn.root")["filling"])
 
     def test_a_planned_failover_and_back(self):

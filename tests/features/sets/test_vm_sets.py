@@ -133,7 +133,7 @@ class Scaling(Sets):
         context = pathlib.Path(c.root, "ann")
         self.apply({"kind": "project", "name": "shop", "quota": {"vms": 1}},
                    {"kind": "network", "name": "theirs", "bridge": "br9"})
-        c.command(1, "cert", "issue", "ann", "--role", "operator", "--project", "shop", "-f", str(context))
+        c.command(1, "cert", "issue", "ann", "--role", "operator", "--project", "shop", "--output", str(context))
 
         def apply(document):
             return c.command(1, "apply", "-f", "-", "--context", str(context), text=json.dumps(document), check=False)
