@@ -366,7 +366,7 @@ static const struct key keys[] = {
 	 "starts. "
 	 "`no` leaves libvirt's behaviour unchanged."},
 	{"hypervisor", "guest-uids", set_guest_uids, 0, 0, "2100000000-2100065535",
-	 "The user IDs from which [each guest's QEMU gets its own](../guides/access.md#guest-isolation), or `shared` "
+	 "The user IDs from which [each guest's QEMU gets its own](security.md#guest-isolation), or `shared` "
 	 "for one "
 	 "user. No account may be in this range."},
 	{"upgrade", "way-back", set_way_back, 0, 0, "1h",

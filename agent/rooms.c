@@ -78,12 +78,6 @@ static void freeze_cb(void *ctx, size_t slot)
 	guests_freeze(((struct agent *)ctx)->guests, slot);
 }
 
-static void vm_fails_over_cb(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited)
-{
-	service_event(ctx, &(struct feature_event){
-				   .type = EVENT_VM_FAILS_OVER, .vm = vm, .to = to, .wall = wall, .duration = waited});
-}
-
 static void platform_cb(void *ctx, const char *vm, struct hypervisor_platform *ret)
 {
 	const struct agent *agent = ctx;
@@ -123,11 +117,9 @@ static uint64_t changes_cb(void *ctx)
 static void vm_resume_cb(void *ctx, const char *vm, uint64_t gen)
 {
 	struct agent *agent = ctx;
-	struct store_vm row = {.gen = gen};
 
 	guests_resume(agent->guests, vm, gen);
-	text_fit(row.spec.name, sizeof row.spec.name, vm);
-	service_event(agent, &(struct feature_event){.type = EVENT_VM_RESUMES, .vm = &row});
+	service_event(agent, &(struct feature_event){.type = EVENT_VM_RESUMES});
 }
 
 static void vm_shutdown_cb(void *ctx, const char *vm, uint64_t gen)
@@ -206,7 +198,6 @@ static int open_node(struct agent *agent, struct err *e)
 				     .vm_shutdown = vm_shutdown_cb,
 				     .vm_kill = vm_kill_cb,
 				     .vm_forget = vm_forget_cb,
-				     .vm_fails_over = vm_fails_over_cb,
 				     .disks_serve = disks_serve_cb,
 				     .vm_lingers = vm_lingers_cb,
 				     .vm_may_migrate = vm_may_migrate_cb,
@@ -348,7 +339,6 @@ static struct devices *open_devices(struct agent *agent)
 
 static void addresses_cb(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX])
 {
-	struct store_vm row = {.gen = gen};
 
 	text_fit(row.spec.name, sizeof row.spec.name, vm);
 	if (gen == 0)

@@ -31,20 +31,17 @@ void service_adopt_cb(void *service, const struct buf *status)
 
 /* ---- events ---- */
 
-static void event_cb(void *api, const void *head, struct message_bin vm)
+static void event_cb(void *api, const void *event, struct message_bin)
 {
-	struct feature_event event = *(const struct feature_event *)head;
-
-	event.vm = (const void *)vm.p;
 	FEATURES_WITH (on.event)
-		(*f)->on.event(api, &event);
+		(*f)->on.event(api, event);
 }
 
 void service_event(struct agent *agent, const struct feature_event *event)
 {
 	if (agent->service && !bridge_is_congested(agent->core.bridge))
 		bridge_post(agent->core.bridge, BRIDGE_SERVICE, event_cb, event, sizeof *event,
-			    (struct message_bin){(const void *)event->vm, event->vm ? sizeof *event->vm : 0});
+			    (struct message_bin){0});
 }
 
 /* ---- the CA ---- */

@@ -65,9 +65,7 @@ void vm_start_cb(void *ctx, const struct store_vm *vm)
 	int rc;
 
 	collect(agent, vm, &in);
-	if (vm->owner == agent->config.id) {
-		service_event(agent, &(struct feature_event){.type = EVENT_VM_STARTS, .vm = vm});
-	} else if (vm->gen != GEN_PREPARED) {
+	if (vm->owner != agent->config.id && vm->gen != GEN_PREPARED) {
 		in.how.incoming = migrations_description(agent->api.migrations, vm->gen);
 		CHECK(in.how.incoming != NULL); /* it asked for this instance, and follows the same state */
 		/* Its switch to virtio may be pending. A blank disk that the guest lacks is ignored. */
@@ -105,7 +103,6 @@ void vm_promote_cb(void *ctx, const struct store_vm *vm)
 {
 	struct agent *agent = ctx;
 
-	service_event(agent, &(struct feature_event){.type = EVENT_VM_STARTS, .vm = vm});
 	guests_promote(agent->guests, vm, agent->volumes);
 }
 

@@ -98,15 +98,14 @@
 
 #define APPLY_DOCUMENTS_MAX 3072
 #define APPLY_BYTES_MAX     (512u << 10) /* the commands of one apply */
-#define EVENT_BYTES_MAX     200          /* the text of an event; older CLIs print nothing of a longer one */
+#define EVENT_BYTES_MAX     200          /* the text of an event */
 #define SPEC_BYTES_TOTAL    (8u << 20)   /* all specs that exceed SPEC_BYTES_MAX_5 */
 
-/* Below FEATURE_AUTOMATION. Fields and kinds have theirs in their tables. */
+/* Of logs and VMs from before level 11. */
 #define SPEC_BYTES_MAX_10 (32u << 10)
 #define VM_DISKS_MAX_10   8
 
-/* Below FEATURE_HIGHER_LIMITS, where nodes of older releases apply the same log. */
-#define APPLY_BYTES_MAX_5 (128u << 10)
+/* Of logs from before level 6. */
 #define EVENTS_MAX_5      10000
 #define NETWORKS_MAX_5    32
 #define SPEC_BYTES_MAX_5  (8u << 10)

@@ -32,8 +32,7 @@ struct cli_kind {
 	const char *columns[5]; /* at most four keys of its status, for `ls` */
 	const char *added[3];   /* further keys, after the fields, so that released columns keep their places */
 	const char *deleted;    /* follows "deleted" */
-	int (*complete)(const struct args *args, void *spec, struct err *e);   /* before it is applied */
-	int (*wait)(const struct args *args, const char *name, struct err *e); /* ignored */
+	int (*complete)(const struct args *args, void *spec, struct err *e); /* before it is applied */
 	unsigned wait_sec; /* how long apply --wait waits; 0: as for a VM */
 };
 

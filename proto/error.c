@@ -72,13 +72,6 @@ int proto_error_reference(struct err *e, int code, const char *field)
 	return err_field(e, err_detail(e, code, DETAIL_REFERENCE), "%s", field);
 }
 
-struct err_keys proto_error_guess(int code, const char *text)
-{
-	if (code == PROTO_E_CONFLICT && strstr(text, " since revision "))
-		return (struct err_keys){.detail = DETAIL_MODIFIED};
-	return (struct err_keys){0};
-}
-
 int proto_error_read(const struct msgpack_object *error, struct err *e)
 {
 	int64_t code = PROTO_E_INTERNAL;

@@ -48,9 +48,6 @@ int proto_error_read(const struct msgpack_object *error, struct err *e);
 /* [any] Add DETAIL_REFERENCE and @field to the error that is there, and return @code. */
 int proto_error_reference(struct err *e, int code, const char *field);
 
-/* [any] The keys of a session's answer that was stored without them. */
-struct err_keys proto_error_guess(int code, const char *text);
-
 /* [any] "not-found" for PROTO_E_NOT_FOUND; "internal" for what is not in the table. */
 const char *proto_error_symbol(int code);
 

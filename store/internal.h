@@ -7,6 +7,7 @@
 #include "store/database/sql.h"
 #include "store/store.h"
 #include "store/database/unreadable.h"
+#include "store/levels.h"
 
 /* The entry that is being applied. */
 struct store_entry {

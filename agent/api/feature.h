@@ -20,10 +20,8 @@ struct feature_client {
 
 /* What the core has done, as struct node_env and struct consensus_callbacks describe it. */
 struct feature_event {
-	enum { EVENT_COMMITTED, EVENT_VM_FAILS_OVER, EVENT_VM_STARTS, EVENT_VM_RESUMES } type;
-	usec_t wall, duration;
-	node_id_t to;
-	const struct store_vm *vm; /* for EVENT_VM_RESUMES, only the name and the generation */
+	enum { EVENT_COMMITTED, EVENT_VM_RESUMES } type;
+	usec_t duration; /* of the commit */
 };
 
 enum login_admission {

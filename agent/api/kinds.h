@@ -48,7 +48,6 @@ struct kind_ops {
 	const struct kind *kind;
 	struct access access;
 	uint32_t limit;           /* objects in a cluster */
-	uint32_t limit_10;        /* ignored */
 	bool is_planned_last;     /* it depends on what other kinds allocate in the same request */
 	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
 	bool outlasts_grant;      /* its author could use it to keep a temporary role: only permanent admins write it */

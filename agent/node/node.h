@@ -74,9 +74,6 @@ struct node_env {
 	bool (*vm_lingers)(void *ctx, const char *vm);
 	/* The process is gone and everybody knows. */
 	void (*vm_forget)(void *ctx, const char *vm, uint64_t gen);
-	/* As leader: the failover of @vm to @to was proposed in an entry stamped @wall, @waited after the last renewal
-	 * of its node's lease. The entry may still fail. May be NULL. */
-	void (*vm_fails_over)(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited);
 	/* On a draining node: may @vm still leave by live migration? Otherwise it is shut down. May be NULL: never. */
 	bool (*vm_may_migrate)(void *ctx, const struct store_vm *vm);
 	/* Should planning wait for the next turn, which then follows immediately? May be NULL: never. */

@@ -320,9 +320,6 @@ static void submit(struct node *n, const struct store_vm *row, const struct sche
 	buf_free(&bodies);
 	node_leader_propose(n, row, &entry);
 	v->bound_for = move->to;
-	if (n->env.vm_fails_over && row->owner && !c.confirmed && move->to)
-		n->env.vm_fails_over(n->env.ctx, row, move->to, head.wall,
-				     now_of(n) - n->leader.holders[row->owner].wait_from);
 }
 
 bool node_lease_is_fresh(const struct node *n, node_id_t node)

@@ -59,9 +59,8 @@ const struct err_keys *store_result_keys(const struct store_result *r)
 /* Only an answer that was stored at an earlier level has to be recognized by its text. */
 static void decode_answer(const struct store *s, struct store_result *r)
 {
-	r->is_modified = r->code == ANSWER_MODIFIED ||
-			 (s->level < FEATURE_ERROR_CODES &&
-			  strcmp(proto_error_guess(r->code, r->text).detail, DETAIL_MODIFIED) == 0);
+	r->is_modified = r->code == ANSWER_MODIFIED || (s->level < FEATURE_ERROR_CODES && r->code == PROTO_E_CONFLICT &&
+							strstr(r->text, " since revision "));
 	if (r->is_modified)
 		r->code = PROTO_E_CONFLICT;
 }

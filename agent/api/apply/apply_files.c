@@ -115,7 +115,7 @@ void apply_file_held(struct api *api, const struct command_image_held *held, str
 		if (!authorize_in(who, VERB_WRITE, "image", project) ||
 		    (who->project[0] && strcmp(who->project, project) != 0))
 			continue;
-		scope_enter(api, project, c);
+		scope_enter(project, c);
 		change_add(c, &command_image_held_type, held);
 	}
 	if (c->n_bodies == before)

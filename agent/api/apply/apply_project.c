@@ -276,7 +276,7 @@ static int plan(struct api *api, const struct subject *s, const char *where, str
 	if (!s->ops->plan)
 		return resource_plan(api, s->ops, s->doc, where, c, e);
 	if (a->has_entered || strcmp(project, PROJECT_DEFAULT) != 0)
-		scope_enter(api, project, c);
+		scope_enter(project, c);
 	entered = c->n_bodies;
 	rc = s->ops->plan(api, s->doc, where, a, c, e);
 	if (c->n_bodies == entered) { /* an unchanged document adds nothing to the log */

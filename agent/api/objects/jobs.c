@@ -121,7 +121,7 @@ int method_image_download(struct api *api, const struct msgpack_object *params, 
 		return err_set(e, PROTO_E_EXISTS, "image '%s' already exists: remove it first", job.object);
 	message_encode(&worker_download_type, &spec, &packed);
 	job.spec = (struct message_bin){packed.data, packed.len};
-	scope_enter(api, scope_own_project(api->caller), c);
+	scope_enter(scope_own_project(api->caller), c);
 	add_command(c, job.id, &command_job_create_type, &job);
 	buf_free(&packed);
 	return 0;
@@ -285,6 +285,6 @@ int method_job_finish(struct api *api, const struct msgpack_object *params, stru
 		update.action = is_permanent ? JOB_FAIL : JOB_RETRY;
 	add_command(c, job.id, &command_job_update_type, &update);
 	if (effect.n > 0 && store_project_of(api->store, "job", job.id, project))
-		scope_enter(api, project, c);
+		scope_enter(project, c);
 	return effect.n > 0 ? add_effect(&effect, c, e) : 0;
 }

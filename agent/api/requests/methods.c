@@ -419,7 +419,7 @@ static int image_add(struct api *api, const struct msgpack_object *params, struc
 	if (rc == 0)
 		rc = scope_choose_project(api->caller, "image", "", project, e);
 	if (rc == 0 && strcmp(project, PROJECT_DEFAULT) != 0)
-		scope_enter(api, project, c);
+		scope_enter(project, c);
 	if (rc == 0 && (!unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest) ||
 			!unpack_str(unpack_key(params, "format"), body.format, sizeof body.format)))
 		rc = err_set(e, PROTO_E_INVALID, "an image needs a digest and a format");

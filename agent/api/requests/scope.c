@@ -176,7 +176,7 @@ int scope_choose_project(const struct principal *who, const char *kind, const ch
 	return 0;
 }
 
-void scope_enter(struct api *, const char *project, struct change *c)
+void scope_enter(const char *project, struct change *c)
 {
 	struct command_project_enter body = {0};
 

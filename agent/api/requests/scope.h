@@ -35,7 +35,7 @@ const char *scope_own_project(const struct principal *who);
 				       char ret[NAME_BYTES_MAX], struct err *e);
 
 /* What the following bodies of @c create belongs to @project. Does nothing for "". */
-void scope_enter(struct api *api, const char *project, struct change *c);
+void scope_enter(const char *project, struct change *c);
 
 /* "project": the object's owner or nil, inside a map. */
 void scope_pack_project(struct api *api, const char *kind, const char *name, struct pack *p);

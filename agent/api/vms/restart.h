@@ -25,12 +25,6 @@ void restart_add(char text[REASON_BYTES_MAX], const char *what);
 /* [any] Add the name of a @field to the text of @report, and set its bit if it has one. */
 void restart_add_field(struct peer_wait *report, const char *field);
 
-/* [any] Returns @report, which is always complete. */
-static inline struct peer_wait restart_complete(struct peer_wait report)
-{
-	return report;
-}
-
 /* [any] Add to @ret what the same @args lack of @platform. */
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
 			      struct peer_wait *ret);

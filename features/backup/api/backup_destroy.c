@@ -107,7 +107,7 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &job.accept_loss);
 	effect_add(c->effects, EFFECT_ERASE, "backup", row.vm, "is erased from %s, with its %u points and snapshots",
 		   row.key.target, row.points);
-	scope_enter(api, row.project, c);
+	scope_enter(row.project, c);
 	backup_job_create(id, BACKUP_JOB_DESTROY, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;

@@ -292,7 +292,7 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 	rc = plan(api, params, &job, e);
 	if (rc < 0)
 		return rc;
-	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
+	scope_enter(find_project(api, &job.source, project) ? project : api->caller->project, c);
 	backup_job_create(id, kind, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;
@@ -406,7 +406,7 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points (kedge backup run %s)", row.vm, row.vm);
 	jobs_derive_id(params, id);
 	set_result(id, c);
-	scope_enter(api, row.project, c);
+	scope_enter(row.project, c);
 	backups_begin_drill(backup_state(api)->backups, id, &row, console, &c->bodies);
 	c->n_bodies += 2;
 	return 0;

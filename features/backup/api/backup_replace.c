@@ -72,7 +72,7 @@ static int add_volume(struct api *api, const struct store_volume *disk, const ch
 		if (!r->leaving)
 			place_add_beside(placing->beside, r->node);
 	(void)store_project_of(api->store, "volume", disk->name, placing->places.project);
-	scope_enter(api, placing->places.project, c);
+	scope_enter(placing->places.project, c);
 	pack_document(api, disk, name, &(struct pack){.out = &doc});
 	rc = apply_volume_beside(api, kind_open(&u, &doc), "the new disk", placing->beside, &placing->places, c, e);
 	unpack_free(&u);

@@ -243,7 +243,7 @@ static void move_output(const struct completion *x, const char *output)
 	add.bytes = image.bytes;
 	add.size = image.size;
 	add.node = (uint32_t)__builtin_ffsll((long long)store_holders(x->api->store, image.digest));
-	scope_enter(x->api, x->change->applying->places.project, x->change);
+	scope_enter(x->change->applying->places.project, x->change);
 	change_add(x->change, &command_image_rm_type, &rm);
 	change_add(x->change, &command_image_add_type, &add);
 }

@@ -35,7 +35,7 @@ void builds_add_job(struct api *api, const char *kind, const char *summary, cons
 	text_fit(job.summary, sizeof job.summary, summary);
 	message_encode(&build_spec_type, spec, &packed);
 	job.spec = (struct message_bin){packed.data, packed.len};
-	scope_enter(api, project, c);
+	scope_enter(project, c);
 	change_add(c, &command_job_create_type, &job);
 	buf_free(&packed);
 }

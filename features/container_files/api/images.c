@@ -74,7 +74,7 @@ static void written_cb(uv_work_t *work, int)
 	if (state->is_closed || state->error.code)
 		return;
 	core_adopt_image(state->api->core, state->add.digest);
-	scope_enter(state->api, state->current->project, &c);
+	scope_enter(state->current->project, &c);
 	change_add(&c, &command_image_add_type, &state->add);
 	state->is_busy = controller_propose(state->api, &key, &c, added_cb, state);
 }

@@ -100,7 +100,7 @@ static const char *plan_new(struct api *api, node_id_t node, const struct unused
 		       "--only";
 	if (f->is_encrypted && (strcmp(f->label.cluster, own.cluster) != 0 || !store_encryption_is_active(api->store)))
 		return "it is encrypted, and only its own cluster has the key; restore a backup instead";
-	scope_enter(api, project_for(api, f), c);
+	scope_enter(project_for(api, f), c);
 	import_plan_volume(api, node, f, c, o->volume);
 	o->action = "created";
 	(void)snprintf(o->text, sizeof o->text, "is created %s, in project %s%s",

@@ -132,7 +132,7 @@ static int begin_download(struct api *api, const struct apply_places *places, co
 		text_fit(spec.sha256, sizeof spec.sha256, source->sha256);
 		message_encode(&worker_download_type, &spec, &packed);
 		job.spec = (struct message_bin){packed.data, packed.len};
-		scope_enter(api, PROJECT_DEFAULT, c);
+		scope_enter(PROJECT_DEFAULT, c);
 		change_add(c, &command_job_create_type, &job);
 	}
 	buf_free(&packed);

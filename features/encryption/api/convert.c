@@ -117,7 +117,7 @@ static int add_conversion(struct api *api, const struct store_volume *v, const c
 	text_fit(begin.job, sizeof begin.job, id);
 	(void)name_derive(begin.name, sizeof begin.name, "%s-encrypting", v->name);
 	(void)store_project_of(api->store, "volume", v->name, places->project);
-	scope_enter(api, places->project, c);
+	scope_enter(places->project, c);
 	if (add_successor(api, v, begin.name, places, c, e) < 0)
 		return e->code;
 	add_job(api, v, id, c);

@@ -42,8 +42,6 @@ bool source_allowed_signers(const char *signers, struct buf *ret);
 /* [any] The same for host keys, as a known_hosts file for the host SOURCE_HOST_ALIAS. */
 #define SOURCE_HOST_ALIAS "server"
 bool source_known_hosts(const char *host_keys, struct buf *ret);
-/* [any] Does a line of @signers begin with a principal? */
-bool source_has_principals(const char *signers);
 
 struct source_url {
 	char user[SOURCE_TEXT_BYTES_MAX];

@@ -30,12 +30,12 @@ static const char *find_key(const char *line)
 	return NULL;
 }
 
-/* Each key gets @name before it; with @keeps_names, only those without one. Returns the number that had one, or -1. */
-static int rewrite_keys(const char *text, const char *name, bool keeps_names, struct buf *ret)
+/* Each key gets @name before it; with @keeps_names, only those without one. Returns false if a key is invalid, or there
+ * is none. */
+static bool rewrite_keys(const char *text, const char *name, bool keeps_names, struct buf *ret)
 {
 	char copy[SOURCE_KEYS_BYTES_MAX], *rest = copy;
 	size_t start = ret->len;
-	int named = 0;
 
 	text_fit(copy, sizeof copy, text);
 	while (rest) {
@@ -44,33 +44,23 @@ static int rewrite_keys(const char *text, const char *name, bool keeps_names, st
 		if (!line[0] || line[0] == '#')
 			continue;
 		if (!key || line[0] == '@') /* such as @revoked */
-			return -1;
-		named += key != line;
+			return false;
 		if (keeps_names && key != line)
 			buf_printf(ret, "%s\n", line);
 		else
 			buf_printf(ret, "%s %s\n", name, key);
 	}
-	return ret->len > start ? named : -1;
+	return ret->len > start;
 }
 
 bool source_allowed_signers(const char *signers, struct buf *ret)
 {
-	return rewrite_keys(signers, "signer", true, ret) >= 0;
+	return rewrite_keys(signers, "signer", true, ret);
 }
 
 bool source_known_hosts(const char *host_keys, struct buf *ret)
 {
-	return rewrite_keys(host_keys, SOURCE_HOST_ALIAS, false, ret) >= 0;
-}
-
-bool source_has_principals(const char *signers)
-{
-	struct buf ignored = {0};
-	int named = rewrite_keys(signers, "", false, &ignored);
-
-	buf_free(&ignored);
-	return named > 0;
+	return rewrite_keys(host_keys, SOURCE_HOST_ALIAS, false, ret);
 }
 
 /* ---- URLs ---- */

@@ -79,7 +79,7 @@ static void propose_snapshot(struct api *api, const struct store_vm *vm, struct 
 	(void)snprintf(i->job, sizeof i->job, "%010llx", (unsigned long long)(random_u64() >> 24));
 	(void)store_project_of(api->store, "vm", key.name, project);
 	controller_add_status(api, &c, &key, &isolation_type, i);
-	scope_enter(api, project, &c);
+	scope_enter(project, &c);
 	backup_job_create(i->job, BACKUP_JOB_SNAPSHOT, &job, &c.bodies);
 	c.n_bodies++;
 	(void)controller_propose(api, &key, &c, proposed_cb, isolations_of(api));

@@ -76,7 +76,7 @@ static bool is_filtered(const struct vm_spec *vm)
 static bool is_in_effect(struct api *api, const struct store_vm *vm, const struct readiness *r, enum peer_pending field)
 {
 	if (r->need == NEEDS_RESTART)
-		return !(restart_complete(node_report_of(api->node, vm->owner, vm->spec.name)).pending & field);
+		return !(node_report_of(api->node, vm->owner, vm->spec.name).pending & field);
 	return !vm->owner || r->in_effect == r->revision;
 }
 

@@ -3,7 +3,6 @@
 #include "cli/feature.h"
 
 #include "cli/objects/apply_outcome.h"
-#include "cli/client/follow.h"
 #include "cli/cluster/placement.h"
 #include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
@@ -14,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define POLL_EVERY (500 * USEC_PER_MS)
 #define WAIT_USUAL (3600 * USEC_PER_SEC)
 
 static int fetch(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
@@ -74,38 +72,6 @@ static int show(const struct args *args, struct err *e)
 	else if (rc == 0)
 		print_set(args->words[0], unpack_key(answer.result, "status"));
 	rpc_free(&answer);
-	return rc;
-}
-
-static int look(struct follow *f, struct err *e)
-{
-	const struct msgpack_object *status = unpack_key(f->result, "status");
-	char state[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
-
-	if (strcmp(text_of(status, "state", state, sizeof state), "halted") == 0)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "vm-set %s: a new member failed, and the update is halted (kedge vm-set show %s)",
-			       f->name, f->name);
-	if (strcmp(state, "refused") == 0)
-		return err_set(e, PROTO_E_CONFLICT, "vm-set %s: %s", f->name,
-			       text_of(status, "error", text, sizeof text));
-	if (strcmp(state, "ready") == 0 || strcmp(state, "limited") == 0 || strcmp(state, "paused") == 0)
-		return 0;
-	describe_progress(status, text);
-	return err_set(e, PROTO_E_NOT_YET, "%s", text);
-}
-
-/* Until all members are ready and updated, with progress on a terminal. Fails if the set is halted or refused. */
-static int vm_set_wait(const struct args *args, const char *name, struct err *e)
-{
-	struct follow f = FOLLOW(args, look, .method = "resource.get",
-				 .params = ARGS(ARG_STR("kind", VM_SET_KIND), ARG_STR("name", name)),
-				 .every = POLL_EVERY, .end = wait_end(args, WAIT_USUAL),
-				 .display = FOLLOW_LINES_ON_TERMINAL, .kind = VM_SET_KIND, .name = name);
-	int rc = cli_follow(&f, e);
-
-	if (rc == PROTO_E_NOT_YET)
-		(void)err_set(e, rc, "vm-set %s is still %s (timed out; kedge vm-set show %s)", name, f.progress, name);
 	return rc;
 }
 
@@ -192,7 +158,7 @@ static const struct cli_section cli_sections[] = {{"VM sets", " vm-set "}, {0}};
 
 static const struct cli_kind cli_kinds[] = {
 	{&vm_set_kind, .columns = {"state", "desired", "ready", "updated"},
-	 .deleted = " with its members (their disks remain as volumes)", .complete = complete, .wait = vm_set_wait,
+	 .deleted = " with its members (their disks remain as volumes)", .complete = complete,
 	 .wait_sec = WAIT_USUAL / USEC_PER_SEC},
 	{0},
 };

@@ -132,7 +132,7 @@ static int capture(struct api *api, const struct msgpack_object *params, struct 
 	pack_kv_bool(&p, "uefi", r.needs_uefi);
 	pack_end(&p);
 	r.job.spec = (struct message_bin){spec.data, spec.len};
-	scope_enter(api, r.project, c);
+	scope_enter(r.project, c);
 	change_add(c, &command_job_create_type, &r.job);
 	buf_free(&spec);
 	return 0;

@@ -63,7 +63,7 @@ static void add_snapshots(struct api *api, const struct deleted_vm *vm, struct c
 		return;
 	job.source = backup_source_of(api->store, api->cluster, &row);
 	(void)snprintf(id, sizeof id, "%010llx", (unsigned long long)(random_u64() >> 24));
-	scope_enter(api, row.project, c);
+	scope_enter(row.project, c);
 	backup_job_create(id, job.is_restricted ? BACKUP_JOB_FORGET : BACKUP_JOB_DESTROY, &job, &c->bodies);
 	c->n_bodies++;
 }

@@ -3,6 +3,7 @@
 #include "tests/unit/store/store_help.h"
 #include "store/vms/rename.h"
 #include "store/volumes/rewinds.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

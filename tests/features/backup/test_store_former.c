@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the store keeps for an absent node: its former copy of the snapshots, and the deleted volumes to erase. */
 #include "store/backups/former_copies.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

@@ -3,6 +3,7 @@
 #include "agent/scheduler/scheduler.h"
 #include "features/outages/watch.h"
 #include "store/cluster/unreliable.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,6 +2,7 @@
  * The records of deleted VMs wait for their level, stay within their limits, and release what they hold. */
 #include "store/vms/deleted.h"
 #include "store/internal.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

@@ -2,6 +2,7 @@
  * The decisions of a site shutdown in virtual time, its record in the store, and the watchdog's rule. */
 #include "agent/power/internal.h"
 #include "agent/power/watchdog.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Jobs on a real store with virtual time: back-off, limits, retention and the feature level. */
 #include "agent/job/leader.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the replicas of a replaced node become when their disk is imported (V71, V72). */
 #include "store/volumes/absent.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

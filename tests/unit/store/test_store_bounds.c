@@ -3,6 +3,7 @@
 #include "store/internal.h"
 #include "store/backups/backup_site.h"
 #include "store/vms/home.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

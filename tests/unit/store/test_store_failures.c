@@ -2,6 +2,7 @@
  * Which failures of a VM count against its node (L67). */
 #include "base/features.h"
 #include "store/vms/failures.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

@@ -2,6 +2,7 @@
  * An entry that breaks a width or a constraint is refused, and a row that cannot be read is reported. Triggers stand in
  * for commands with such a bug. */
 #include "store/internal.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The findings of a volume outlive its primary, and protect its replicas (V42). */
 #include "store/internal.h"
+#include "store/levels.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which replicas a takeover keeps (V36), and which ones resync automatically. */
 #include "tests/unit/store/store_help.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

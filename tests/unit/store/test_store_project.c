@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Quotas in the store: guests that are larger than their definition, standbys and dry runs. */
 #include "tests/unit/store/store_help.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generic resources in the store: migration, revisions, preconditions, references and limits. */
 #include "tests/unit/store/store_help.h"
+#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -109,7 +109,6 @@ const struct kind_ops load_balancer_ops = {
 		   .grants = ACCESS_OWNED},
 	.limit = BALANCERS_MAX,
 	.selects_vms = SELECTS_ALWAYS,
-	.limit_10 = 16,
 	.is_planned_last = true,
 	.validate = validate,
 	.references = pack_references,
