@@ -22,7 +22,7 @@ from collections.abc import Callable
 import cache
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-PACKAGES = ["ansible-core==2.19.15", "ansible-lint==26.11.1"]  # Debian 13 has ansible-core 2.19
+PACKAGES = ["ansible-core==2.22.1", "ansible-lint==27.1.0"]
 LINTER = cache.DIRECTORY + "/" + "-".join(PACKAGES).replace("==", "-")
 ANSIBLE_TEST = "/usr/lib/python3/dist-packages/ansible_test"
 SANITY = ANSIBLE_TEST + "/_util/controller/sanity"

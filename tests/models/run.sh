@@ -14,7 +14,7 @@ passed=0 failed=0
 build() { # NAME FLAGS
 	name=$1
 	shift
-	"${CXX:-c++}" -O2 -std=c++17 "$@" -o "$dir/$name" "$name.cpp"
+	"${CXX:-c++}" -O2 -std=c++23 "$@" -o "$dir/$name" "$name.cpp"
 }
 
 run() { # WANTED-EXIT PROGRAM OPTIONS: 0 the protocol holds, 1 the mistake is found

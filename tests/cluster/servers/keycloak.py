@@ -19,8 +19,8 @@ from typing import Any
 import cache
 import key_servers
 
-VERSION = "26.4.7"
-SHA256 = "aca60ab72ae4d67adc6b8fe7fca5e08d16a6bb5e4a4f2ebb54050e3f5503fd2b"
+VERSION = "26.7.3"
+SHA256 = "77657f30b7e90d70f727712ce1c967f430fd6a5e9f458d32d8c6df0635345f47"
 HOME = pathlib.Path(cache.DIRECTORY, "keycloak-" + VERSION)
 JAVA = ["env", "JAVA_OPTS_APPEND=-XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true", "JAVA_OPTS_KC_HEAP=-Xmx768m"]
 REALM = "corp"

@@ -33,5 +33,5 @@ build postgresql postgresql-17,dash,coreutils,sed,libc-bin postgres 999 /var/lib
 build mqtt mosquitto,mosquitto-clients,busybox mosquitto 1883 /mosquitto/data 755
 build prometheus prometheus,busybox nobody 65534 /prometheus 775
 build nginx nginx,busybox www-data 33 /var/lib/nginx 755
-build node-red nodejs,busybox node-red 1000 /data 755 node-red@4.0.9
+build node-red nodejs,busybox node-red 1000 /data 755 node-red@4.1.18 # 5 needs a newer Node.js than Debian's
 echo "$wanted" >"$out/stamp"
