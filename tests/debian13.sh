@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Builds and tests this tree on Debian 13, or 14 with --release forky, in a chroot, with clang. tests/readme.py uses gcc.
+# Builds and tests this tree on Debian 13, or 14 with --release forky, in a chroot, with clang 22. tests/readme.py uses gcc.
 #
 # usage: tests/debian13.sh [--release CODENAME] [--dir DIR] [--sets SETS] [COMMAND...]
 #
@@ -132,10 +132,17 @@ copy_sources
 say "installing what the build and the tests need"
 inside net "deploy/install-deps.sh $sets && rm -rf .git && git init -q && git add -A"
 [ -n "$sets" ] || inside net 'deploy/guest/build.sh build/guest && tests/guest/bios/build.sh build/bios-guest'
+if [[ "$*" == *tests/run.sh* || "$*" == *.ci/run* ]]; then # they need newer tools than Debian's, and run without a network
+	command -v micromamba >/dev/null || die "micromamba is missing; it installs the tools of tests/run.sh"
+	cp "$(command -v micromamba)" "$dir/tree/usr/bin"
+	cp /etc/ssl/certs/ca-certificates.crt "$dir/tree/etc/ssl/host.crt" # a mirror can have a private CA
+	inside net 'export {SSL_CERT_FILE,CONDA_SSL_VERIFY,PIP_CERT}=/etc/ssl/host.crt PATH=$PWD/build/tools/bin:$PATH
+		{ [ -d build/tools/bin ] || tests/install-tools.sh; } && "python$(<.python-version)" tests/runner/environment.py'
+fi
 if [ $# -gt 0 ]; then
 	check "$*" "$*"
 else
-	check "built by clang" 'cmake -B build/clang -G Ninja -DCMAKE_BUILD_TYPE=Debug -DKEDGE_WERROR=ON -DCMAKE_C_COMPILER=clang >build/clang.log &&
+	check "built by clang" 'cmake -B build/clang -G Ninja -DCMAKE_BUILD_TYPE=Debug -DKEDGE_WERROR=ON -DCMAKE_C_COMPILER=clang-22 >build/clang.log &&
 		cmake --build build/clang >>build/clang.log || { tail -n 40 build/clang.log; exit 1; }'
 	check "unit tests, built by clang" 'ctest --test-dir build/clang -j 2 --no-tests=error --output-on-failure | tail -n 40'
 fi

@@ -6,10 +6,12 @@ usage: tests/readme.py [WORD...]      the cases with a WORD in their names
 
 It tests the last commit. KEDGE_README_CACHE names a directory that the systems use as ~/.cache; without it, they
 compile everything. Each command's output is kept in build/test-logs/readme-CLASS.log.
+Only tests/run.sh gets newer tools than Debian's, for which the systems borrow this machine's micromamba.
 """
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -33,6 +35,10 @@ echo ready
 read -r _
 """
 ENABLED = "find /etc/systemd/system /etc/rc2.d -type l -path '*.wants/*' -o -name 'S*'"
+COMPILED = "stat -c %y build/release/kedge-guard"
+# A mirror of PyPI or conda-forge can have a private CA.
+HOST_CAS = "/etc/ssl/host.crt"
+TRUST = ["%s=%s" % (name, HOST_CAS) for name in ("SSL_CERT_FILE", "CONDA_SSL_VERIFY", "PIP_CERT")]
 VERSIONS = "dpkg-query -W systemd libudev1"
 
 
@@ -53,6 +59,7 @@ class System(unittest.TestCase):
         machines.run(*apart, "--mount-proc", "mmdebstrap", "--mode=root", "--variant=minbase", "--include=systemd-sysv",
                      cls.release, cls.tree, *sources)
         pathlib.Path(cls.tree, "etc/hosts").write_bytes(pathlib.Path("/etc/hosts").read_bytes())
+        machines.run("install", "-D", "-m", "644", "/etc/ssl/certs/ca-certificates.crt", cls.tree + HOST_CAS)
         machines.run("git", "clone", "-q", machines.ROOT, cls.tree + "/root/kedge")
         system = subprocess.Popen([*apart, "bash", "-ec", BOOT, cls.tree, os.environ.get("KEDGE_README_CACHE", "")],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -69,7 +76,7 @@ class System(unittest.TestCase):
             offset = log.tell()
             status = subprocess.call(["nsenter", "-t", self.first_pid, "--mount", "--pid", "/usr/bin/env", "-i",
                                       "--chdir=/root/kedge", "HOME=/root", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", *proxy,
-                                      "sh", "-c", command], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                                      *TRUST, "sh", "-c", command], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         output = self.log.read_bytes()[offset:].decode(errors="replace")
         self.assertEqual(status, code, "%s\n%s" % (command, output[-8000:]))
         return output
@@ -85,9 +92,17 @@ class System(unittest.TestCase):
 class Debian12(System):
     def test_1_quick_start(self):
         type(self).enabled, type(self).versions = self.sh(ENABLED).split(), self.sh(VERSIONS)
-        outputs = [self.show(command) for command in quick_start()]
+        *demonstration, tests = quick_start()
+        outputs = [self.show(command) for command in demonstration]
         self.assertIn("no acknowledged write was lost", outputs[0])
-        self.assertRegex(outputs[-1], r"\n[1-9]\d* passed, 0 failed\n$")
+        remedy = re.search(r"the tests need .* or run (\S+)", self.sh(tests, code=1))[1]
+        if not shutil.which("micromamba"):
+            self.skipTest("micromamba is needed to install the tools of " + tests)
+        shutil.copy(shutil.which("micromamba"), self.tree + "/usr/bin")
+        self.show(remedy)
+        compiled = self.sh(COMPILED)
+        self.assertRegex(self.show(tests), r"\n[1-9]\d* passed, 0 failed\n$")
+        self.assertEqual(self.sh(COMPILED), compiled, "the quickstart's build was not reused")
 
     def test_2_package_builds(self):
         name = pathlib.Path(self.show("deploy/package.sh").split()[-1])

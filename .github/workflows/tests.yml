@@ -30,10 +30,10 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
-      # tests/install-servers.sh needs npm and micromamba.
+      # tests/install-tools.sh needs micromamba, and tests/install-servers.sh also npm.
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -43,6 +43,7 @@ jobs:
           path: ${{ env.CACHE_PATHS }}
           key: ${{ env.CACHE_KEY }}-${{ github.sha }}
           restore-keys: ${{ env.CACHE_KEY }}-
+      - run: tests/install-tools.sh
       - run: git config --global --add safe.directory "$PWD" && ${{ inputs.command }}
       - uses: actions/cache/save@v4
         if: always()

@@ -10,11 +10,13 @@ import types
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = os.environ.setdefault("KEDGE_BUILD", str(ROOT / "build/release"))
 INSTALL = "deploy/install-deps.sh"
+MODULE = "the Python module "
 
 
 def message(name: str) -> str:
     """@name is a module, a program in the PATH, or the path of a program."""
-    remedy = (INSTALL if "/" not in name or name.startswith("/usr/") else
+    remedy = ("it with build/python/bin/python3, which tests/run.sh makes" if name.startswith(MODULE) else
+              INSTALL if "/" not in name or name.startswith("/usr/") else
               "tests/install-servers.sh" if "/build/servers/" in name else
               f"{INSTALL} && cmake --preset release && cmake --build --preset release")
     return f"{os.path.basename(sys.argv[0])}: {name} is missing: run {remedy}"
@@ -30,7 +32,7 @@ def require(*programs: str) -> None:
 def explain(kind: type[BaseException], error: BaseException, trace: types.TracebackType | None) -> None:
     is_from_exec = "_execute_child" in [frame.name for frame in traceback.extract_tb(trace)]  # of subprocess.Popen
     if isinstance(error, ModuleNotFoundError):
-        print(message(f"the Python module {error.name}"), file=sys.stderr)
+        print(message(f"{MODULE}{error.name}"), file=sys.stderr)
     elif isinstance(error, FileNotFoundError) and is_from_exec:
         print(message(str(error.filename)), file=sys.stderr)
     else:
