@@ -40,7 +40,7 @@ class Screen(harness.ClusterCase):
 
     def screenshot(self):
         path = self.c.root + "/till.png"
-        said = self.c.kedge(self.other, "vm", "screenshot", "till", "-f", path)
+        said = self.c.kedge(self.other, "vm", "screenshot", "till", "--output", path)
         with open(path, "rb") as f:
             width, height, rows = decode_png(f.read())
         self.assertEqual((width, height, len(rows)), (said["width"], said["height"], height * (3 * width + 1)))
@@ -49,8 +49,8 @@ class Screen(harness.ClusterCase):
     def test_screenshot(self):
         self.assertGreater(self.screenshot().count(0xa8), 100, "the firmware's grey text is missing")
         self.assertEqual(self.c.command(1, "vm", "screenshot", "none", check=False).returncode, 3)
-        self.assertIn("/missing/", self.c.command(1, "vm", "screenshot", "till", "-f", self.c.root + "/missing/a.png",
-                                                  check=False).stderr)
+        self.assertIn("/missing/", self.c.command(1, "vm", "screenshot", "till", "--output",
+                                                  self.c.root + "/missing/a.png", check=False).stderr)
 
     def test_local_port_serves_only_its_user(self):
         proxy = subprocess.Popen([harness.BUILD + "/kedge", "vm", "screen", "till", "--json"], stdout=subprocess.PIPE,
