@@ -169,7 +169,7 @@ MESSAGE_SEARCHES = {
     **dict.fromkeys(("features/backup/liveness.c", "features/second_site/job.c", "features/compose/api/feature.c",
                      "features/containers/api/repair.c"), (["REASON_"], STORED_REASON)),
     "agent/node/node_power_off.c": (["REASON_"], STORED_REASON),
-    "deploy/terraform/provider/client.go": (["not found"], EARLIER_RELEASE),
+    "store/database/session.c": ([" since revision "], "an answer that an earlier level has stored without a code"),
     "features/fleet/hub_rollouts.c": (["FLEET_VALUE_MISSING"], EARLIER_RELEASE),
     "features/web/ui/src/pages/vms.ts": (["the program "], EARLIER_RELEASE),
     "cli/imports/import_volume.c": (['": "', "<import>:", "error while reading"], OWN_PREFIX + ", or is qemu-img's"),
@@ -191,11 +191,15 @@ OWN_ERROR_READERS = {
     "features/audit/api/audit_hooks.c": "it scans only the head of each response, because the result can be long",
 }
 OWN_TRANSIENT_SETS = {}
-OLD_LEVELS_READERS = ("store/", "tests/unit/store/")
+# store/ and its tests, of which some lie beside their feature.
+OLD_LEVELS_READERS = ("store/", "tests/unit/store/", "tests/features/backup/test_store_",
+                      "tests/features/incidents/test_interruptions.c", "tests/features/outages/test_rules.c",
+                      "tests/features/undelete/test_deleted.c", "tests/unit/host/test_power.c", "tests/unit/node/test_jobs.c")
 WALL_CLOCK_FILE = "base/clock.c"
 CLANG_FORMAT = "clang-format-22"  # other releases format a little differently
 # Old files that it would change.
 OLD_FORMAT_FILES = {
+    "agent/api/alerts/troubles.h", "agent/api/cluster/join.c", "agent/host/guard_link.c", "proto/peer.h",
     "agent/api/vms/networks.c", "agent/node/node_networks.c", "base/limits.h", "base/timing.h", "base/types.h",
     "proto/message.h", "proto/resource/internal.h", "proto/resource/kind.h", "proto/resource/table.h",
     "store/database/sql.h", "tests/sim/disks.c", "tests/sim/faults.c", "tests/unit/node/test_started.c",
