@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""APT upgrades three machines straight from an old release, under a guest. One is off until the level has risen.
+"""APT upgrades three machines from the previous release, under a guest. One is off until the level has risen. It also
+upgrades a node with the data of an older release, but only while its services are stopped.
 
-usage: PYTHONPATH=tests tests/installed/install_upgrade.py COMMIT [PACKAGE]
+usage: PYTHONPATH=tests tests/installed/install_upgrade.py [PACKAGE]
 PACKAGE is, by default, the newest one in build/packages
 """
 import json
+import os
 import pathlib
 import shutil
 import signal
@@ -18,19 +20,20 @@ from machines import ROOT, Lab, Machine, find_tree, newest_package, own_release,
 
 sys.path.insert(0, ROOT + "/tests/cluster")
 import disks  # noqa: E402
-import first_release  # noqa: E402
 import harness  # noqa: E402
+import previous_release  # noqa: E402
+import recordings  # noqa: E402
 
-BACKUP_LEVEL = 7
+OLDER = "5ffec67"  # any recording below the lowest level, with a site of one node
 
 
-def old_package(commit: str, aside: str) -> str:
-    """That release's own packaging, around the programs of first_release. It lacks the UI and the importers."""
+def old_package(aside: str) -> str:
+    """The previous release's own packaging, around its programs. It lacks the UI and the importers."""
     source, files = pathlib.Path(aside, "source"), pathlib.Path(aside, "usr")
     source.mkdir()
-    run("git", "-C", ROOT, "archive", "-o", aside + "/source.tar", commit)
+    run("git", "-C", ROOT, "archive", "-o", aside + "/source.tar", previous_release.COMMIT)
     run("tar", "-xf", aside + "/source.tar", "-C", str(source))
-    shutil.copytree(first_release.folder(commit), files / "libexec/kedge")
+    shutil.copytree(previous_release.folder(), files / "libexec/kedge")
     (files / "bin").mkdir()
     (files / "libexec/kedge/kedge").rename(files / "bin/kedge")
     for script in source.rglob("kedge-*.sh"):
@@ -50,6 +53,47 @@ def status(m: Machine) -> dict:
         return {}
 
 
+def copy_older_node(lab: Lab, directory: str) -> dict:
+    """Copies the single node of a recorded site to @directory, and returns the site's manifest."""
+    aside = tempfile.mkdtemp(dir=lab.dir)
+    run("tar", "-xf", str(recordings.RELEASES / OLDER / recordings.ARCHIVE), "-C", aside)
+    os.mkdir(aside + "/disk")
+    run("unshare", "--mount", "sh", "-c", 'mount -o loop,ro "$0/encrypted.img" "$0/disk" && cp -aT "$0/disk/n1" "$1"',
+        aside, directory)
+    return dict(json.loads(pathlib.Path(aside, "manifest.json").read_text("utf-8"))["encrypted"])
+
+
+def older_data(lab: Lab, old: str, package: str) -> None:
+    """The previous release stays at the level of older data during its rollback window. The node is purged last."""
+    m = lab.machines[1]
+    install(m, old)
+    m.sh("systemctl stop kedged.path")
+    site = copy_older_node(lab, m.root + "/var/lib/kedge")
+    pathlib.Path(m.root, "root/recovery-key").write_text(site["recovery_key"] + "\n", "ascii")
+
+    def serves() -> bool:
+        m.sh("kedge encryption unlock <recovery-key", check=False)
+        return bool(status(m).get("quorum"))
+
+    m.sh("systemctl --no-block start kedged")
+    wait_for(serves, 60, "the previous release serves the older data")
+    assert status(m)["level"] == site["level"]
+    state = "dpkg-query -s kedge; systemctl show --value -p MainPID " + SERVICES
+    before = m.sh(state)
+    shutil.copy(package, m.root + "/root/kedge.deb")
+    said = m.sh("apt-get install -y --no-install-recommends ./kedge.deb 2>&1", check=False)
+    for words in ("still has feature level %d" % site["level"], "either upgrade all nodes to", "or stop all VMs"):
+        assert words in said, said
+    assert m.sh(state) == before, "the refused package has changed something"
+
+    m.sh("systemctl stop kedged.path kedged")
+    install(m, package)
+    lowest = previous_release.current_level("CLUSTER_LEVEL_LOWEST")
+    wait_for(lambda: serves() and status(m).get("level", 0) >= lowest, 60, "the feature level rises at once")
+    assert "second" in m.sh("kedge secret ls")
+    m.sh("apt-get purge -y kedge && rm -rf /var/lib/kedge")
+
+
 def form(lab: Lab, old: str, _: str) -> None:
     n1 = lab.machines[1]
     lab.each(lambda m: install(m, old))
@@ -62,9 +106,8 @@ def form(lab: Lab, old: str, _: str) -> None:
     pathlib.Path(n1.root, "root/vm.yaml").write_text(GUEST.replace("replicas: 2", "replicas: 3"))
     n1.sh("echo '#cloud-config' >user-data && kedge apply -f vm.yaml --wait")
     wait_for(lambda: lab.said().count("wrote=") > 1 and is_whole(n1), 60, "the guest writes")
-    if status(n1)["level"] >= BACKUP_LEVEL:
-        pathlib.Path(lab.dir, "backed-up.log").write_text(lab.said())
-        n1.sh(f"echo '{TARGET}' | kedge apply -f - && kedge backup run demo --target nas")
+    pathlib.Path(lab.dir, "backed-up.log").write_text(lab.said())
+    n1.sh(f"echo '{TARGET}' | kedge apply -f - && kedge backup run demo --target nas")
 
 
 def upgrade_one(lab: Lab, m: Machine, package: str) -> None:
@@ -83,7 +126,7 @@ def upgrade(lab: Lab, _: str, package: str) -> None:
     absent.pull_plug()
     for m in (other, owner):
         upgrade_one(lab, m, package)
-    wait_for(lambda: status(owner).get("level") == first_release.current_level(), 60, "the feature level rises")
+    wait_for(lambda: status(owner).get("level") == previous_release.current_level(), 60, "the feature level rises")
     absent.boot()
     lab.goes_on("return of the old node")
     upgrade_one(lab, absent, package)
@@ -115,14 +158,13 @@ def read_back(lab: Lab, *_: str) -> None:
     told = [line for m in lab.machines.values()
             for line in disks.guest_log.told(m.root + "/var/lib/kedge/console/demo.log")]
     assert records(lab, "demo.root", told) > 0
-    if early := disks.guest_log.told(lab.dir + "/backed-up.log"):
-        n1.sh("kedge backup verify demo --target nas && kedge restore demo --target nas --as copy")
-        assert records(lab, "copy.root", early) > 0
+    n1.sh("kedge backup verify demo --target nas && kedge restore demo --target nas --as copy")
+    assert records(lab, "copy.root", disks.guest_log.told(lab.dir + "/backed-up.log")) > 0
 
 
 def go_back_late(lab: Lab, _: str, package: str) -> None:
     """To this package, relabelled as an earlier one that lacks the newest level."""
-    m, level = lab.machines[1], first_release.current_level()
+    m, level = lab.machines[1], previous_release.current_level()
     tree = m.root + "/root/earlier"
     run("dpkg-deb", "-R", package, tree)
     run("sed", "-i", f's/^Version:.*/&~1/; s/supported="{level}"/supported="{level - 1}"/',
@@ -136,13 +178,13 @@ def go_back_late(lab: Lab, _: str, package: str) -> None:
 
 
 def main() -> int:
-    package = sys.argv[2] if sys.argv[2:] else newest_package()
+    package = sys.argv[1] if sys.argv[1:] else newest_package()
     lab = Lab(find_tree(own_release(), package, more=False))
     passed = failed = 0
     try:
-        old = old_package(sys.argv[1], tempfile.mkdtemp(dir=lab.dir))
+        old = old_package(tempfile.mkdtemp(dir=lab.dir))
         lab.begin()
-        for step in (form, upgrade, reboot, read_back, go_back_late):
+        for step in (older_data, form, upgrade, reboot, read_back, go_back_late):
             step(lab, old, package)
             print("ok     " + step.__name__, flush=True)
             passed += 1

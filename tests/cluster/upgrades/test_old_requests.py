@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A program that was written for the first release asks a node of today what it asked then (tests/first_release/): every key
-is still there, with the same value."""
+"""A program that was written for the first release asks a node of today what it asked then (tests/releases/): every
+key is still there, with the same value."""
 import gzip
 import io
 import os
@@ -12,7 +12,7 @@ import yaml
 import harness
 import rpc
 
-RECORDED = os.path.join(harness.ROOT, "tests", "first_release")
+RECORDED = os.path.join(harness.ROOT, "tests", "releases")
 
 # What belongs to the machine, the cluster or the moment: only its type is compared.
 OWN = re.compile(r"(^|\.)(id|uuid|mac|time|since|created|expires|token|address|hash|applied|term|epoch|generation|silent_us|"
@@ -59,7 +59,7 @@ def differences(path, old, new):
 
 class OldRequests(harness.ClusterCase):
     nodes = 1
-    recording = "requests.gz"
+    recording = "e93ec8a/requests.gz"
 
     def test_a_difference_is_found(self):
         """The control: what must not happen to an answer."""
@@ -91,7 +91,7 @@ class OldRequests(harness.ClusterCase):
 
 
 class PreviousRequests(OldRequests):
-    recording = "requests-5.gz"
+    recording = "bd67d0c/requests.gz"
 
 
 if __name__ == "__main__":

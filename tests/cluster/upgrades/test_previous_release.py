@@ -1,15 +1,19 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Rolling upgrades from earlier levels under a writing guest, with a rollback and failovers (P1, P3, P4)."""
+"""Rolling upgrades from the previous release under a writing guest, with a rollback and failovers (P1, P3, P4).
+tests/installed/install_upgrade.py does the same with packages."""
+import os
 import pathlib
 import signal
 import subprocess
+from unittest import mock
 
 import disks
-import first_release
+import fleets
 import harness
-import moves
+import previous_release
 import processes
+import witnessed
 
 NETWORK = "kind: network\nname: back\nmanaged: true\n"
 DEVICES = "labels: {shop: a}\ndisks: [{name: root, size: 64MiB, replicas: 2}]\nnetworks: [lan, back]\n"
@@ -17,16 +21,20 @@ DEVICES = "labels: {shop: a}\ndisks: [{name: root, size: 64MiB, replicas: 2}]\nn
 
 class Upgrade(harness.ClusterCase):
     step_lane = "alone"  # kedged must stop and start within one lease
+    step_needs = (previous_release.STEP,)
 
     def install(self, i, programs):
-        first_release.install(self.c.node(i), programs)
-        # The order of `systemctl stop`. Releases before 0.5 wait 5 s for a QEMU that has lost its engine.
-        self.c.signal(i, "kedged", signal.SIGTERM)
+        previous_release.install(self.c.node(i), programs)
+        self.c.signal(i, "kedged", signal.SIGTERM)  # the order of `systemctl stop`
         self.c.node(i).kedged.wait()
         others = [self.c.signal(i, program, signal.SIGTERM) for program in ("kedge-guard", "kedge-vol")]
         self.c.wait_for(lambda: all(map(processes.has_ended, others)), 60, "the guard and the engine exit", poll=0.005)
         self.c.start(i)
         self.c.wait_for(lambda: self.c.is_formed(i), 60, "the restarted node serves requests")
+
+    def upgrade(self, i, way_back="1s"):
+        harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", way_back)
+        self.install(i, harness.BUILD)
 
     def states_agree(self):
         views = [self.c.status(node.number, stale=True) for node in self.c.nodes]
@@ -34,18 +42,9 @@ class Upgrade(harness.ClusterCase):
 
 
 class PreviousRelease(Upgrade):
-    release = first_release.PREVIOUS
-    step_needs = ("release-" + release[:7],)
-
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "previous-release", cls.release, namespaces=True)
-
-    def check_before_upgrade(self):
-        self.assertIn(first_release.current_level() - self.c.status()["level"], (0, 1), "update first_release.PREVIOUS")
-
-    def check_after_rollback(self, i):
-        self.c.wait_for(lambda: self.has_locked_tables(i), 30, "the nftables tables are locked")
+        cls.cluster = previous_release.Cluster(3, "previous-release", namespaces=True)
 
     def check_cluster(self, owner, change):
         self.c.wait_for(lambda: self.c.apply(owner, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n" % change), 30,
@@ -75,26 +74,25 @@ class PreviousRelease(Upgrade):
         boot, devices = c.snapshot("till", owner)[0], self.pci_devices(owner)
         network = c.kedge(1, "get", "network", "back", json=False)
         self.assertEqual(len(devices), 3)
-        self.check_before_upgrade()
         level = c.status()["level"]
+        self.assertEqual(level, previous_release.current_level("CLUSTER_LEVEL_LOWEST"), "update the previous release")
 
         self.install(owner, harness.BUILD)
         self.check_cluster(owner, "upgraded")
         c.wait_for(lambda: self.has_locked_tables(owner), 30, "the nftables tables are locked")
-        self.install(owner, first_release.folder(self.release))
+        self.install(owner, previous_release.folder())
         self.check_cluster(owner, "rolled-back")
-        self.check_after_rollback(owner)
+        c.wait_for(lambda: self.has_locked_tables(owner), 30, "the nftables tables are locked")
         for node in c.nodes:
             self.assertEqual(c.status()["level"], level)
-            harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "8s")
-            self.install(node.number, harness.BUILD)
+            self.upgrade(node.number, "8s")
             self.check_cluster(owner, "after-" + node.name)
-        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
+        c.wait_for(lambda: c.status()["level"] == previous_release.current_level(), 60, "the feature level rises")
         self.check_cluster(owner, "risen")
         self.assertEqual(c.snapshot("till", owner)[0], boot, "the guest was restarted")
         self.assertEqual(c.kedge(1, "get", "network", "back", json=False), network)
         self.assertEqual(len(c.status()["vms"]), 8)
-        self.check_active_size((256 if level >= 21 else 4) << 30)  # the default when the volume was created
+        self.check_active_size(256 << 30)
         c.command(1, "volume", "set", "till.root", "active-size=64GiB")
         self.check_active_size(64 << 30)
 
@@ -104,124 +102,192 @@ class PreviousRelease(Upgrade):
         self.check_cluster(to, "failed-over")
         self.assertEqual(self.pci_devices(to), devices)
         self.assertGreater(disks.check_log(c, "till", disks.data(c, to, "till.root")), 0)
+        self.check_late_rollback(6 - owner - to)
 
-
-class Level5(PreviousRelease):
-    slow = True
-    release = first_release.LEVEL_5
-    step_needs = ("release-bd67d0c",)
-
-    def check_before_upgrade(self):
-        self.assertEqual(self.c.status()["level"], 5)
-        newer = self.c.apply(1, "kind: vm\nname: newer\nmemory: 64MiB\nrun: false\nhardware: 2\n", check=False)
-        self.assertIn("hardware cannot be set yet", newer.stderr)
-
-    def check_after_rollback(self, i):
-        self.c.wait_for(lambda: not self.has_locked_tables(i), 30, "no locked table outlives the rollback")
-
-
-class Level6(Upgrade):
-    slow = True
-    needs_linux = True
-    step_needs = ("release-4469fb9",)
-    OBJECTS = ("kind: network\nname: shop\nbridge: br1\n---\nkind: secret\nname: key\nvalue: x\n---\n"
-               "kind: volume\nname: data\nsize: 1MiB\nlabels: {a: b}\n")
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "level-6", first_release.LEVEL_6, on_tmpfs=True, namespaces=True)
-
-    def objects(self):
-        return [self.c.kedge(1, "get", kind, json=False) for kind in ("network", "secret", "volume")]
-
-    def upgrade(self, i):
-        harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-        self.install(i, harness.BUILD)
-        self.c.wait_within(self.states_agree, 50, "all nodes have the same state")
-
-    def test_guest_of_the_old_release_moves_live(self):
-        c = self.c
-        guest = moves.Guest(c)
-        self.addCleanup(guest.close)
-        c.apply(1, self.OBJECTS)
-        objects, first = self.objects(), guest.node
-
-        self.upgrade(first)
-        guest.check_undisturbed(first)
-        for node in c.nodes:
-            refused = c.command(node.number, "vm", "move", guest.name, check=False)
-            self.assertNotEqual(refused.returncode, 0)
-            self.assertRegex(refused.stderr, "(?i)upgrade", "the remedy, through " + node.name)
-        c.kill_node(first)
-        second = c.wait_for(lambda: c.runs_on(guest.name, but=(first,)), 60, "the old release restarts the guest")
-        c.start(first)
+    def check_late_rollback(self, i):
+        """After the rollback window, the previous release refuses the state, and leaves it intact."""
+        c, node = self.c, self.c.node(i)
+        c.signal(i, "kedged", signal.SIGTERM)
+        node.kedged.wait()
+        previous_release.install(node, previous_release.folder())
+        c.start(i)
+        self.assertNotEqual(node.kedged.wait(timeout=60), 0)
+        self.assertIn("level %d" % previous_release.current_level(), "\n".join(harness.tail(node.log, 3)))
+        previous_release.install(node, harness.BUILD)
+        c.start(i)
         c.wait_formed()
-        guest.settle()
-        guest.boot = guest.current_boot()
-        guest.connect()
-
-        self.upgrade(second)
-        self.assertEqual(c.status()["level"], 6)
-        self.upgrade(6 - first - second)
-        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
-        self.assertEqual(self.objects(), objects)
-        self.assertEqual(c.command(1, "diff", "-f", "-", text=guest.definition, check=False).returncode, 0)
-        c.wait_for(c.has_room, 30, "all nodes have reported their disks")
-        guest.check_undisturbed(second)
-        guest.move(first)
         c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
-class HardwareVersion(Upgrade):
+class AbsentNode(Upgrade):
     slow = True
-    step_needs = ("release-c24a275",)
-    step_lane = "cluster"
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(2, "hardware-version", first_release.LEVEL_9, on_tmpfs=True)
+        cls.cluster = previous_release.Cluster(3, "absent-node", on_tmpfs=True)
 
-    def topology(self):
-        args = pathlib.Path("/proc/%d/cmdline" % self.c.qemus("till")[0].pid).read_text().split("\0")
-        return args[args.index("-smp") + 1]
+    def alerts(self, i):
+        return {code for code, _ in self.c.alert_pairs(i)}
 
-    def version_of_new(self, name):
-        self.c.apply(1, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n" % name)
-        return self.c.command(1, "get", "vm", name).stdout.partition("hardware: ")[2][0]
+    def told(self):
+        return [line for node in self.c.nodes for line in disks.told(self.c, "till", node.number)]
 
-    def move(self, to):
-        self.c.wait_for(lambda: all(n["accel"] for n in self.c.status()["nodes"]), 120, "the hypervisors are ready")
-        self.c.wait_for(lambda: self.c.vm(1, "till")["node"] == to
-                        or self.c.command(1, "vm", "move", "till", "--to", to, timeout=120), 120, "it moves", poll=1)
+    def writes_on(self, i):
+        last = disks.last_written(self.c, "till", i)
+        self.c.wait_for(lambda: disks.last_written(self.c, "till", i) > last, 60, "the guest writes")
 
-    def test_a_vm_keeps_its_sockets_until_asked(self):
-        """The guest stays in its BIOS, which costs no CPU time."""
+    def wait_in_sync(self, i):
+        self.c.wait_for(lambda: disks.is_whole(self.c, i, "till.root"), 120, "all replicas are in sync", poll=0.25)
+
+    def change(self, i, name):
+        self.c.wait_for(lambda: self.c.apply(i, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n" % name), 30,
+                        "a change is accepted")
+        self.names.add(name)
+
+    def back_up(self):
         c = self.c
-        text = ("kind: vm\nname: till\nvcpus: 3\nmemory: 128MiB\nnetworks: []\ncpu: baseline\nhyperv: true\n"
-                "scaling: {max-vcpus: 5}\ndisks: [{name: root, size: 4MiB, replicas: 2}]\n"
-                "cloud-init: {network-config: 'config: disabled'}\n")
-        self.install(1, harness.BUILD)
-        c.wait_for(lambda: c.has_room() and c.apply(1, text), 60, "the VM is accepted")
-        for to in ("n1", "n2", "n1"):
-            self.move(to)
-        self.install(2, harness.BUILD)
-        self.assertEqual(self.version_of_new("early"), "2")
-        self.assertIn("level 10", c.apply(1, text + "hardware: 3\n", check=False).stderr)
+        os.mkdir(c.root + "/backups")
+        os.chmod(c.root + "/backups", 0o777)
+        c.apply(1, "kind: backup-target\nname: nas\ntype: directory\npath: %s/backups\n" % c.root)
+        c.command(1, "snapshot", "create", "till", "before", timeout=120)
+        c.command(1, "backup", "run", "till", "--target", "nas", timeout=120)
+
+    def check_restore(self, name, told, *source):
+        self.c.command(1, "restore", *source, "--as", name, timeout=120)
+        for path in disks.whole_data(self.c, name + ".root").values():
+            self.assertGreater(disks.guest_log.check(disks.guest_log.log_on(path), told), 0)
+
+    def check_backups(self, early):
+        self.check_restore("from-backup", early, "till", "--target", "nas")
+        self.check_restore("from-snapshot", early, "till@before")
+        late = self.told()
+        self.c.command(1, "backup", "run", "till", "--target", "nas", timeout=120)
+        self.check_restore("from-next-backup", late, "till", "--target", "nas")
+
+    def return_late(self, i, owner):
+        """It boots with the previous release, is refused, and is then upgraded."""
+        c = self.c
+        self.assertIn("node-down", self.alerts(owner))
+        c.start(i)
+        c.wait_for(lambda: "upgrade" in str(c.status(i, stale=True)["problems"]), 60, "it reports the remedy")
+        c.holds_for(lambda: not c.status(i, stale=True)["quorum"], 2, "it takes no part")
+        c.wait_for(lambda: "node-outdated" in self.alerts(owner), 60, "the cluster reports the reason")
+        self.assertNotIn(c.node(i).name, disks.in_sync(c, owner, "till.root"))
+        self.writes_on(owner)
+        self.assertEqual([q.node for q in c.qemus("till")], [c.node(owner).name])
+        c.kill_node(i)
+        previous_release.install(c.node(i), harness.BUILD)
+        c.start(i)
+        c.wait_formed()
+        self.wait_in_sync(i)
+
+    def test_the_level_rises_without_it(self):
+        c, self.names = self.c, {"till"}
+        c.wait_for(c.has_room, 60, "all nodes have reported their disks")
+        owner = c.create("till", extra="disks: [{name: root, size: 16MiB, replicas: 3}]\n")
+        other, absent = (n.number for n in c.nodes if n.number != owner)
+        self.wait_in_sync(owner)
+        self.writes_on(owner)
+        boot, early = c.snapshot("till", owner)[0], self.told()
+        with mock.patch.object(harness, "BUILD", previous_release.folder()):
+            self.back_up()
+
+        c.kill_node(absent)
+        self.change(owner, "missed")
+        with mock.patch.object(c, "is_formed", lambda i: c.status(i)["quorum"]):
+            for i in (other, owner):
+                self.upgrade(i)
+                self.change(i, "after-%d" % i)
+                self.writes_on(owner)
+        c.wait_for(lambda: c.status(owner)["level"] == previous_release.current_level(), 120, "the feature level rises")
+        self.change(owner, "risen")
+        self.return_late(absent, owner)
+        c.wait_within(self.states_agree, 50, "all nodes have the same state")
+        self.assertEqual({vm["name"] for vm in c.status(absent, stale=True)["vms"]}, self.names)
+        self.assertEqual(c.snapshot("till", owner)[0], boot, "the guest was restarted")
+
+        c.wait_for(c.has_room, 60, "all nodes have reported their disks")
+        self.check_backups(early)
+        c.command(other, "node", "drain", c.node(other).name)
+        c.kill_node(owner)
+        self.writes_on(absent)
+        self.assertGreater(disks.check_log(c, "till", disks.data(c, absent, "till.root")), 0)
+
+
+class LateNode(Upgrade):
+    slow = True
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = previous_release.Cluster(3, "late-node", on_tmpfs=True)
+
+    def test_its_last_replica_and_its_snapshots(self):
+        c = self.c
+        c.wait_for(c.has_room, 60, "all nodes have reported their disks")
+        level = c.status()["level"]
+        c.apply(1, "{kind: volume, name: solo, size: 4MiB, replicas: 1, nodes: [n3]}")
+        c.apply(1, "{kind: vm, name: till, memory: 64MiB, run: false,"
+                   " disks: [{name: root, size: 4MiB, replicas: 2, nodes: [n1, n3]}]}")
+        c.wait_for(lambda: c.command(1, "snapshot", "create", "till", "one", timeout=120), 120, "it has a snapshot")
+        copy, = pathlib.Path(c.node(3).dir).glob("volumes/snapshots/*.*")
         for i in (1, 2):
+            self.upgrade(i)
+        c.kill_node(3)
+        c.wait_for(lambda: "waiting until n3 runs" in c.command(1, "status").stdout, 60, "the status names it")
+        c.holds_for(lambda: c.status(1, stale=True)["level"] == level, 6, "the level waits for the last replica")
+        c.command(1, "volume", "rm", "solo", "--yes")
+        c.wait_for(lambda: c.status(1)["level"] > level, 60, "the feature level rises")
+        c.wait_for(lambda: c.command(1, "snapshot", "create", "till", "two", timeout=120), 120, "its copy is replaced")
+        previous_release.install(c.node(3), harness.BUILD)
+        c.start(3)
+        c.wait_for(lambda: not copy.exists(), 60, "it erases the obsolete copy")
+
+
+class OldWitnessed(witnessed.Witnessed):
+    def form(self):
+        for node in self.nodes:
+            node.bin = previous_release.folder()
+        with mock.patch.object(harness, "BUILD", previous_release.folder()):
+            super().form()
+
+
+class Witness(harness.ClusterCase):
+    slow = True
+    step_needs = Upgrade.step_needs
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = OldWitnessed("previous-witness")
+
+    def test_a_new_witness_serves_old_nodes(self):
+        c = self.c
+        for i, other in ((witnessed.WITNESS, 1), (1, 2), (2, 1)):
+            c.kill_node(i)
+            c.put_secret(other, "without", "n%d" % i)
             harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
-            self.install(i, harness.BUILD)
-        c.wait_for(lambda: c.status()["level"] >= 10, 60, "the level rises")
-        self.assertEqual(self.version_of_new("late"), "5")
-        c.apply(1, text)
-        self.assertIn("hardware: 2", c.command(1, "get", "vm", "till").stdout)
-        c.wait_for(lambda: c.vm(1, "till")["state"] == "running", 60, "it runs")
-        c.command(1, "vm", "set", "till", "hardware=3")
-        self.move("n2")
-        c.wait_for(lambda: "restart required: hardware" in c.command(1, "vm", "ls").stdout, 60, "the change is pending")
-        self.assertIn("sockets=5,", self.topology())
-        c.command(1, "vm", "restart", "till", "--hard", timeout=120)
-        c.wait_for(lambda: "sockets=1," in self.topology() and "cores=5," in self.topology(), 120, "it has one socket")
-        c.wait_for(lambda: "restart required" not in c.command(1, "vm", "ls").stdout, 60, "nothing is pending")
+            c.node(i).bin = harness.BUILD
+            c.start(i)
+            c.wait_formed()
+        c.wait_for(lambda: c.status(1)["level"] == previous_release.current_level(), 120, "the feature level rises")
+        c.wait_formed()
+
+
+class MixedFleet(harness.ClusterCase):
+    slow = True
+    step_needs = Upgrade.step_needs
+    nodes = 1
+
+    def test_either_release_is_the_hub(self):
+        with previous_release.Cluster(1, "old-site") as old:
+            self.check_report(self.c, old)
+        with previous_release.Cluster(1, "old-hub") as old:
+            self.check_report(old, self.enterContext(harness.NoGuests(1, name="new-site")))
+
+    def check_report(self, hub, site):
+        site.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "shop"), timeout=90)
+        report = hub.wait_for(lambda: fleets.sites(hub)["shop"]["report"], 60, "the site has reported")
+        self.assertEqual(report["nodes_up"], 1)
+        self.assertIn("shop", hub.command(1, "fleet", "status").stdout)
 
 
 if __name__ == "__main__":

@@ -8,9 +8,9 @@ from unittest import mock
 
 import disks
 import encrypted
-import first_release
 import harness
 import kind_samples
+import previous_release
 import test_encrypted_guests
 import test_old_requests
 import test_previous_release
@@ -30,12 +30,10 @@ def text_of(documents):
 
 class PreviousRelease(test_previous_release.Upgrade):
     slow = True
-    release = first_release.PREVIOUS
-    step_needs = ("release-" + release[:7],)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "everything", cls.release, on_tmpfs=True)
+        cls.cluster = previous_release.Cluster(3, "everything", on_tmpfs=True)
 
     def settle(self):
         """Returns the guest's node. On a busy machine, a restart of kedged can cause a failover."""
@@ -80,7 +78,7 @@ class PreviousRelease(test_previous_release.Upgrade):
 
     def test_node_by_node(self):
         c, new = self.c, harness.BUILD
-        self.enterContext(mock.patch.object(harness, "BUILD", first_release.folder(self.release)))
+        self.enterContext(mock.patch.object(harness, "BUILD", previous_release.folder()))
         self.populate()
         token = web.token(c)
         recorded = self.record(web.client(c, bearer=token))
@@ -94,7 +92,7 @@ class PreviousRelease(test_previous_release.Upgrade):
             self.settle()
             for i in (1, 3):  # in between, an old node and a new one
                 self.replay(web.client(c, i, bearer=token), recorded, node.name)
-        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
+        c.wait_for(lambda: c.status()["level"] == previous_release.current_level(), 60, "the feature level rises")
 
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
         c.command(1, "restore", VM, "--target", "nas", "--as", "from-backup", timeout=120)
@@ -110,12 +108,6 @@ class PreviousRelease(test_previous_release.Upgrade):
                 content = disks.guest_log.log_on(test_encrypted_guests.export(c, vm))
             self.assertGreater(disks.guest_log.check(content, told), 0)
         c.wait_within(self.states_agree, 50, "all nodes have the same state")
-
-
-class Level9(PreviousRelease):
-    slow = True
-    release = first_release.LEVEL_9
-    step_needs = ("release-c24a275",)
 
 
 if __name__ == "__main__":

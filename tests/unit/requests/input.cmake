@@ -7,4 +7,4 @@ kedge_test(unit_note SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_note.c LINK kedge_re
 kedge_test(unit_restart SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_restart.c ${CMAKE_SOURCE_DIR}/agent/api/vms/restart.c
   LINK kedge_store kedge_resource)
 kedge_test(unit_first_release SOURCES unit/store/test_first_release.c LINK kedge_store PkgConfig::ZLIB)
-target_compile_definitions(unit_first_release PRIVATE FOLDER="${CMAKE_SOURCE_DIR}/tests/first_release")
+target_compile_definitions(unit_first_release PRIVATE FOLDER="${CMAKE_SOURCE_DIR}/tests/releases/e93ec8a")

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the first release left on three nodes (tests/first_release/): its states open, its log gives them again, and
+ * What the first release left on three nodes (tests/releases/): its states open, its log gives them again, and
  * when the level rises all is still there. */
 #include "store/store.h"
 
