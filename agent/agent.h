@@ -258,6 +258,9 @@ void port_step(struct agent *agent);
 
 /* Once per turn. */
 void level_step(struct agent *agent);
+/* Once per turn while store_awaits_level(), instead of all other parts: links, a recovery, the status and the rise.
+ * Guests can only end, and the volumes' files stay as their release left them. */
+void level_await_step(struct agent *agent);
 /* Let it rise by one, now. */
 void level_raise(struct agent *agent);
 /* When it will rise if nothing changes, on the wall clock; 0: it will not. Until then the release before can be put

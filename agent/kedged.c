@@ -186,22 +186,6 @@ static void timer_cb(uv_timer_t *timer)
 	(void)timer; /* the turn itself is check_cb() */
 }
 
-/* Runs what a state below the lowest level needs to rise: links, a recovery and the status. Guests can only end, and
- * the volumes' files stay as their release left them. */
-static void rising_step(struct agent *agent)
-{
-	guests_step(agent->guests, agent->volumes);
-	self_turn(agent);
-	bridge_serve(agent->core.bridge);
-	if (ctl_step(agent->ctl))
-		CHECK(uv_async_send(&agent->wake) == 0);
-	founding_step(agent);
-	level_step(agent);
-	port_step(agent);
-	vitals_step(agent);
-	service_step(agent);
-}
-
 /* Everything that follows the node's decisions. */
 static void parts_step(struct agent *agent, usec_t now)
 {
@@ -266,7 +250,7 @@ static void check_cb(uv_check_t *check)
 	bridge_begin_reads(agent->core.bridge);
 	node_step(agent->node);
 	if (store_awaits_level(agent->store))
-		rising_step(agent);
+		level_await_step(agent);
 	else if (!iteration_defers(agent))
 		parts_step(agent, now);
 	store_let_go(agent->store);

@@ -110,3 +110,17 @@ usec_t level_rises_at(const struct agent *agent)
 
 	return agent->level_ready ? clock_cluster() + (at > now ? at - now : 0) : 0;
 }
+
+void level_await_step(struct agent *agent)
+{
+	guests_step(agent->guests, agent->volumes);
+	self_turn(agent);
+	bridge_serve(agent->core.bridge);
+	if (ctl_step(agent->ctl))
+		CHECK(uv_async_send(&agent->wake) == 0);
+	founding_step(agent);
+	level_step(agent);
+	port_step(agent);
+	vitals_step(agent);
+	service_step(agent);
+}

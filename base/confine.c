@@ -71,7 +71,7 @@ int confine(const struct confinement *c, struct err *e)
 	return 0;
 }
 
-void confine_resources(int oom_score, int niceness, size_t)
+void confine_resources(int oom_score, int niceness, [[maybe_unused]] size_t memory_bytes)
 {
 	FILE *oom = oom_score ? fopen("/proc/self/oom_score_adj", "we") : NULL;
 

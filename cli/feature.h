@@ -33,6 +33,7 @@ struct cli_kind {
 	const char *added[3];   /* further keys, after the fields, so that released columns keep their places */
 	const char *deleted;    /* follows "deleted" */
 	int (*complete)(const struct args *args, void *spec, struct err *e); /* before it is applied */
+	bool is_awaited;   /* on a terminal, apply waits until it is ready, also without --wait */
 	unsigned wait_sec; /* how long apply --wait waits; 0: as for a VM */
 };
 

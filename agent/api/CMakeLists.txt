@@ -1,7 +1,8 @@
 file(GLOB kinds CONFIGURE_DEPENDS kinds/*.c)
 kedge_library(api SOURCES
   ${kinds} feature.c kinds.c
-  alerts/alert_codes.c alerts/alerts.c alerts/clocks.c alerts/defects.c alerts/findings.c alerts/job_alerts.c alerts/no_quorum.c
+  alerts/alert_codes.c alerts/alerts.c alerts/clocks.c alerts/defects.c alerts/findings.c alerts/job_alerts.c
+  alerts/level_alerts.c alerts/no_quorum.c
   alerts/outdated.c alerts/placement_alerts.c alerts/routine.c alerts/silences.c alerts/space.c alerts/trouble_list.c alerts/troubles.c
   apply/apply.c apply/apply_container.c apply/apply_encrypted.c apply/apply_files.c apply/apply_guest.c
   apply/apply_image.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c

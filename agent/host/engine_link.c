@@ -5,7 +5,6 @@
 #include "agent/host/bulk_maker.h"
 #include "agent/host/engine_health.h"
 #include "agent/host/spawn.h"
-#include "base/version.h"
 
 #include <errno.h>
 #include <fcntl.h>

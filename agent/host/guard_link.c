@@ -4,7 +4,6 @@
 
 #include "agent/host/spawn.h"
 #include "base/helper.h"
-#include "base/version.h"
 
 #include <errno.h>
 #include <poll.h>

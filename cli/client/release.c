@@ -2,8 +2,6 @@
  * Refuses a cluster that is older than RELEASE_LOWEST. */
 #include "cli/client/release.h"
 
-#include "base/version.h"
-
 static int ask_level(const struct args *args, struct err *e)
 {
 	struct rpc_answer status = {0};

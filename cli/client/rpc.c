@@ -2,7 +2,6 @@
  * Asking an agent. */
 #include "cli/client/rpc.h"
 
-#include "base/version.h"
 #include "cli/feature.h"
 #include "cli/cluster/service.h"
 

@@ -4,7 +4,6 @@
 
 #include "cli/cluster/service.h"
 #include "cli/arguments/size.h"
-#include "base/version.h"
 #include "cli/client/release.h"
 #include "base/storage/storage.h"
 

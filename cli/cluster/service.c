@@ -2,7 +2,6 @@
  * The node as a service: whether it is one, and until it has begun. */
 #include "cli/cluster/service.h"
 
-#include "base/version.h"
 #include "cli/client/follow.h"
 
 #include <stdio.h>

@@ -139,7 +139,7 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 		const struct msgpack_object *c = unpack_at(changes, i);
 
 		if (strcmp(text_of(c, "kind", kind, sizeof kind), "vm") == 0 || strcmp(kind, "volume") == 0 ||
-		    cli_kind_of(kind_named(kind))->wait || args->wait)
+		    cli_kind_of(kind_named(kind))->is_awaited || args->wait)
 			rc = wait_until_ready(args, kind, text_of(c, "name", name, sizeof name), e);
 	}
 	return rc;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that show: status, nodes, VMs. */
-#include "base/version.h"
 #include "cli/command.h"
 
 #include "cli/vms/inside.h"

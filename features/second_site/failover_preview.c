@@ -150,6 +150,18 @@ static void visit_release(const struct walk *w, const struct site_note *note)
 		       "release " RELEASE_LOWEST " or later there");
 }
 
+/* Remarks on a configuration that the other site does not back up, or that is older than its @newest point. */
+static void visit_configuration(const struct walk *w, const struct site_note *note, usec_t newest)
+{
+	if (!note->version && !note->time && !note->problem[0])
+		remark(w, SITE_PLAN_KIND, w->plan->name,
+		       "carries no networks, secrets, load balancers or sets; that needs include: [configuration] in "
+		       "the other site's backup policy");
+	else if (note->time && newest > note->time + STALE_AFTER)
+		remark(w, SITE_PLAN_KIND, w->plan->name,
+		       "has a configuration that is days older than its VMs; check the other site's backup policy");
+}
+
 void failover_preview_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
 			   failover_preview_visit visit, void *ctx)
 {
@@ -181,13 +193,8 @@ void failover_preview_list(const struct backups *b, const struct recovery_plan_s
 		       plan->target);
 	if (n_active == plan->n_vms)
 		return;
-	if (has_note && !note.version && !note.time && !note.problem[0])
-		remark(&w, SITE_PLAN_KIND, plan->name,
-		       "carries no networks, secrets, load balancers or sets; that needs include: [configuration] in "
-		       "the other site's backup policy");
-	else if (note.time && newest > note.time + STALE_AFTER)
-		remark(&w, SITE_PLAN_KIND, plan->name,
-		       "has a configuration that is days older than its VMs; check the other site's backup policy");
+	if (has_note)
+		visit_configuration(&w, &note, newest);
 	visit_objects(&w);
 }
 

@@ -12,6 +12,7 @@
 #include "agent/api/objects/jobs.h"
 #include "agent/api/cluster/members.h"
 #include "agent/api/vms/networks.h"
+#include "agent/api/alerts/level_alerts.h"
 #include "agent/api/alerts/no_quorum.h"
 #include "agent/api/alerts/outdated.h"
 #include "agent/api/vms/passthrough.h"
@@ -39,22 +40,6 @@
 
 /* ---- nodes ---- */
 
-/* Returns whether it has added the alert. The level outlives the link: a node that cannot be reached is down first of
- * all. */
-static bool add_if_outdated(struct trouble_list *l, const struct store_node *node)
-{
-	const struct api *api = l->api;
-	unsigned level = net_peer_level(api->net, node->node), needed = store_level_for_peers(api->store);
-
-	if (!level || level >= needed || net_peer_problem(api->net, node->node))
-		return false;
-	trouble_add(
-		l, &core_alerts[ALERT_NODE_OUTDATED], node->name,
-		"node %s runs a release that does not support cluster feature level %u; install release %s or newer",
-		node->name, needed, needed > CLUSTER_LEVEL_LOWEST ? version_own() : RELEASE_LOWEST);
-	return true;
-}
-
 static void silent_node(struct trouble_list *l, const struct store_node *node, const struct node_view *v)
 {
 	struct api *api = l->api;
@@ -62,7 +47,7 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	const char *why = net_peer_problem(api->net, node->node);
 	struct trouble *t;
 
-	if (add_if_outdated(l, node))
+	if (level_alerts_add_outdated(l, node))
 		return;
 	if (problem) {
 		trouble_add(l, &core_alerts[ALERT_NODE_QUARANTINED], node->name, "node %s is quarantined: %s",
@@ -480,28 +465,6 @@ static void find_all(struct trouble_list *l)
 	free(nodes);
 }
 
-static void add_low_level(struct trouble_list *l)
-{
-	struct trouble *t =
-		trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "", TROUBLE_LOW_LEVEL, store_level(l->api->store));
-
-	text_fit(t->remedy, sizeof t->remedy,
-		 "start the other nodes; if they are lost permanently, run `kedge recover`");
-}
-
-/* Below the lowest level, tables may be missing, so only what keeps the level from rising is reported. */
-static void find_level_obstacles(struct trouble_list *l)
-{
-	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t n = store_nodes(l->api->store, nodes, NODES_MAX);
-
-	defects_find_alerts(l);
-	for (size_t i = 0; i < n; i++)
-		if (nodes[i].node != l->api->self)
-			(void)add_if_outdated(l, &nodes[i]);
-	free(nodes);
-}
-
 size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 {
 	struct trouble_list l = {.api = api, .quorum = quorum};
@@ -510,14 +473,14 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 	if (api->out_problem(api->ctx))
 		trouble_add(&l, &core_alerts[ALERT_NODE_REJECTED], api->name, "%s", api->out_problem(api->ctx));
 	else if (awaits_level && store_node(api->store, api->self, &(struct store_node){0}))
-		add_low_level(&l);
+		level_alerts_add_awaited(&l);
 	else if (!quorum)
 		no_quorum_add_alert(&l);
 	else if (api->is_leader_silent)
 		trouble_add(&l, &core_alerts[ALERT_LEADER_UNRESPONSIVE], "",
 			    "the leader grants leases but is not responding to requests; VMs are unaffected");
 	if (awaits_level)
-		find_level_obstacles(&l);
+		level_alerts_find_obstacles(&l);
 	else if (!api->vitals.is_removed) /* its copy of the state is obsolete */
 		find_all(&l);
 	*ret = l.v;

@@ -6,18 +6,12 @@
 
 #include "agent/api/alerts/alert_codes.h"
 #include "agent/api/api.h"
-#include "base/version.h"
 
 #define TROUBLE_UNSOUND \
 	"the volume engine crashed repeatedly or does not start; VMs with disks run elsewhere if possible"
 
 /* For printf, with the node's name. */
 #define TROUBLE_DRAINING "drained: accepts no VMs until it reboots or you run `kedge node undrain %s`"
-
-/* For printf, with the level of the state. */
-#define TROUBLE_LOW_LEVEL                                                                                           \
-	"the cluster state is at feature level %u, and is raised once a quorum runs release " RELEASE_LOWEST " or " \
-													     "newer"
 
 struct trouble {
 	char key[ALERT_KEY_BYTES_MAX]; /* the same trouble has the same key */

@@ -4,7 +4,7 @@
  * loses it, looks for one again until its deadline: reads may be repeated, and changes carry session and number. */
 #include "agent/api/requests/ctl_internal.h"
 
-#include "agent/api/alerts/troubles.h"
+#include "agent/api/alerts/level_alerts.h"
 #include "agent/api/feature.h"
 #include "agent/api/objects/list_cache.h"
 #include "agent/api/objects/views.h"

@@ -282,7 +282,8 @@ static const struct cli_option cli_options[] = {{.name = "--proxy", .has_value =
 
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 
-static const struct cli_kind cli_kinds[] = {{&fleet_rollout_kind, .complete = rollout_warn, .wait_sec = 86400}, {0}};
+static const struct cli_kind cli_kinds[] = {
+	{&fleet_rollout_kind, .complete = rollout_warn, .is_awaited = true, .wait_sec = 86400}, {0}};
 
 const struct cli_feature fleet_cli[] = {{
 	.groups = cli_groups,

@@ -205,7 +205,7 @@ static const struct alert_type alerts[] = {
 	 .remedy = "add a node to another zone, or run `kedge placement-policy set default voters=3`"},
 	{.code = "path-slow",
 	 .severity = ALERT_WARNING,
-	 .cause = "A [second link](../guides/links.md#slow-links) is much slower than another path, which takes its "
+	 .cause = "A [second link](networks.md#slow-links) is much slower than another path, which takes its "
 		  "traffic.",
 	 .remedy = "check its speed with ethtool at both ends, and replace the cable"},
 	{0},

@@ -9,8 +9,8 @@
 static const struct cli_section cli_sections[] = {{"Networks", " load-balancer vpn management-address "}, {0}};
 
 static const struct cli_kind cli_kinds[] = {
-	{&load_balancer_kind, .columns = {"state", "node", "up", "down"}},
-	{&vpn_kind, .columns = {"state", "node", "up", "down"}},
+	{&load_balancer_kind, .columns = {"state", "node", "up", "down"}, .is_awaited = true},
+	{&vpn_kind, .columns = {"state", "node", "up", "down"}, .is_awaited = true},
 	{&management_kind, .columns = {"state", "node", "url"}},
 	{0},
 };

@@ -158,7 +158,7 @@ static const struct cli_section cli_sections[] = {{"VM sets", " vm-set "}, {0}};
 
 static const struct cli_kind cli_kinds[] = {
 	{&vm_set_kind, .columns = {"state", "desired", "ready", "updated"},
-	 .deleted = " with its members (their disks remain as volumes)", .complete = complete,
+	 .deleted = " with its members (their disks remain as volumes)", .complete = complete, .is_awaited = true,
 	 .wait_sec = WAIT_USUAL / USEC_PER_SEC},
 	{0},
 };

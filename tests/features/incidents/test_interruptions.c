@@ -3,7 +3,6 @@
 #include "store/internal.h"
 #include "store/history/interruptions.h"
 #include "store/vms/rename.h"
-#include "store/levels.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

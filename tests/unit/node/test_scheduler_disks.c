@@ -312,7 +312,7 @@ static void a_vm_leaves_an_unsound_engine(void **)
 }
 
 /* It is not ended for nothing: no other node has its disk in sync, or room, or a sound engine. */
-static void a_vm_that_nobody_can_take_stays(void **)
+static void a_vm_that_nobody_can_take_stays(void **state)
 {
 	on_unsound_node();
 	leave(1);

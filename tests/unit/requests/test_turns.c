@@ -8,7 +8,6 @@
 #include "agent/api/objects/list_cache.h"
 #include "agent/api/objects/views.h"
 #include "agent/api/cluster/witness.h"
-#include "base/version.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -149,31 +148,6 @@ size_t net_peer_queued(const struct net *, node_id_t node)
 {
 	assert_int_equal(node, 2);
 	return queued;
-}
-
-void list_cache_step(struct api *)
-{
-}
-
-void list_cache_clear(struct api *)
-{
-}
-
-void guests_ask_agent(struct guests *, struct request *, const struct store_vm *, const struct msgpack_object *)
-{
-}
-
-bool console_find_vm(struct store *, const char *, const char *, const struct msgpack_object *, struct store_vm *)
-{
-	return false;
-}
-
-void console_request(struct console *, struct request *, const struct store_vm *, const struct msgpack_object *)
-{
-}
-
-void images_request(struct images *, struct request *, const void *, const char *, const struct msgpack_object *)
-{
 }
 
 void *net_conn_data(const struct net_conn *c)

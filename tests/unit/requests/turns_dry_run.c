@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Stand-ins for dry runs, stored answers and error keys, which test_turns.c links but does not use. */
+ * Stand-ins for dry runs, stored answers, error keys, lists and guests, which test_turns.c links but does not use. */
+#include "agent/api/objects/list_cache.h"
+#include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/dry_run.h"
 #include "store/database/trial.h"
 
@@ -29,5 +31,30 @@ void dry_run_describe(struct api *, const char *, const struct msgpack_object *,
 }
 
 void dry_run_pack(const struct buf *, const struct buf *, struct pack *)
+{
+}
+
+void list_cache_step(struct api *)
+{
+}
+
+void list_cache_clear(struct api *)
+{
+}
+
+void guests_ask_agent(struct guests *, struct request *, const struct store_vm *, const struct msgpack_object *)
+{
+}
+
+bool console_find_vm(struct store *, const char *, const char *, const struct msgpack_object *, struct store_vm *)
+{
+	return false;
+}
+
+void console_request(struct console *, struct request *, const struct store_vm *, const struct msgpack_object *)
+{
+}
+
+void images_request(struct images *, struct request *, const void *, const char *, const struct msgpack_object *)
 {
 }

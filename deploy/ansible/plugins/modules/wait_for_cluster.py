@@ -44,7 +44,7 @@ import json
 import time
 from typing import Any, Optional
 
-from ansible.module_utils.basic import AnsibleModule  # type: ignore[import]
+from ansible.module_utils.basic import AnsibleModule  # type: ignore[import-not-found]
 
 POLL_S = 1
 STEADY_S = 3  # the leader needs a lease time to notice that a node is gone
