@@ -339,6 +339,7 @@ static struct devices *open_devices(struct agent *agent)
 
 static void addresses_cb(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX])
 {
+	struct store_vm row = {.gen = gen};
 
 	text_fit(row.spec.name, sizeof row.spec.name, vm);
 	if (gen == 0)

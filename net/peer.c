@@ -284,11 +284,13 @@ static void refuse(struct session *s, enum net_refusal why)
 {
 	static const char *const words[NET_REFUSALS] = {
 		[NET_REFUSED_REMOVED] = "the peer was removed from the cluster",
-		[NET_REFUSED_OUTDATED] = "the peer's release is too old; install " RELEASE_LOWEST " or newer",
+		[NET_REFUSED_OUTDATED] = "the peer's release does not support the cluster feature level",
 		[NET_REFUSED_TWIN] = "another process is connected with the same certificate",
 		[NET_REFUSED_BACK] = "the peer was restored to an earlier state"};
 
-	if (words[why])
+	if (why == NET_REFUSED_OUTDATED && s->tls.level < CLUSTER_LEVEL_LOWEST)
+		session_refused(s, "the peer's release is too old; install " RELEASE_LOWEST " or newer there");
+	else if (words[why])
 		session_refused(s, words[why]);
 	greet(s, why);
 	session_drain(s);

@@ -536,7 +536,7 @@ static void pack_tolerance(struct api *api, struct pack *p)
 
 	if (is_known)
 		pack_kv_bool(p, "survives_node_failure", answer != PROMISE_NO);
-	pack_kv_str(p, "failover", is_known ? promise_answer_value(api, answer) : NULL);
+	pack_kv_str(p, "failover", is_known ? promise_answer_name(answer) : NULL);
 	pack_kv_str(p, "may_fail", is_known ? text : NULL);
 }
 

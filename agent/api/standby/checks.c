@@ -224,7 +224,7 @@ static struct standby_checks *current(struct api *api)
 	struct standby_checks *checks;
 
 	CHECK(api->side == BRIDGE_SERVICE);
-	if (!api->controllers || !node_expects_rehearsals(api->node))
+	if (!api->controllers)
 		return NULL;
 	checks = api->controllers->standby_checks;
 	if (!checks) {

@@ -81,18 +81,13 @@ const char *promise_answer_name(enum promise_answer answer)
 	return names[answer];
 }
 
-const char *promise_answer_value(struct api *api, enum promise_answer answer)
-{
-	return answer == PROMISE_YES && !node_expects_rehearsals(api->node) ? NULL : promise_answer_name(answer);
-}
-
 void promise_pack(struct api *api, const struct promise *p, struct pack *out)
 {
 	const struct node_profile_spec *standby = p->standby ? node_profile(api->node, p->standby) : NULL;
 	char finding[NODE_TOLERANCE_BYTES];
 
 	promise_describe(p, finding);
-	pack_kv_str(out, "failover", promise_answer_value(api, p->answer));
+	pack_kv_str(out, "failover", promise_answer_name(p->answer));
 	pack_kv_str(out, "cause", finding[0] ? finding : NULL);
 	pack_kv_str(out, "standby", standby ? standby->name : NULL);
 }

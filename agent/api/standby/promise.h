@@ -21,8 +21,6 @@ void promise_describe(const struct promise *p, char ret[NODE_TOLERANCE_BYTES]);
 
 /* Returns "yes", "unverified" or "no". */
 const char *promise_answer_name(enum promise_answer answer);
-/* The value of the key `failover`. It is NULL in place of "yes" while nodes do not rehearse. */
-const char *promise_answer_value(struct api *api, enum promise_answer answer);
 
 /* Add the keys `failover`, `cause` and `standby` to a map. */
 void promise_pack(struct api *api, const struct promise *p, struct pack *out);

@@ -118,7 +118,7 @@ static void pack_outcome(struct api *api, const char *vm, const struct outcome *
 	pack_kv_str(p, "from", name_of(api, o->from));
 	pack_kv_str(p, "to", name_of(api, o->to));
 	pack_kv_str(p, "reason", o->reason[0] ? o->reason : NULL);
-	pack_kv_str(p, "failover", promise_answer_value(api, o->answer));
+	pack_kv_str(p, "failover", promise_answer_name(o->answer));
 	pack_end(p);
 }
 
@@ -351,7 +351,7 @@ int method_capacity_show(struct api *api, const struct msgpack_object *params, s
 	pack_zones(api, s, out);
 	answer = promise_of_cluster(api, may_fail);
 	pack_kv_bool(out, "n_plus_1", answer != PROMISE_NO);
-	pack_kv_str(out, "failover", promise_answer_value(api, answer));
+	pack_kv_str(out, "failover", promise_answer_name(answer));
 	pack_kv_str(out, "may_fail", may_fail);
 	pack_kv_u64(out, "waiting_vms", scheduler_loss(NULL, &s->before).vms);
 	pack_kv_str(out, "admission", node_policy(api->node)->admission);

@@ -71,7 +71,7 @@ static int install(struct api *api, const struct msgpack_object *params, struct 
 	if (store_image(api->store, spec.name, &(struct store_image){0}) &&
 	    !store_job(api->store, spec.id, &(struct store_job){0}))
 		return err_set(e, PROTO_E_EXISTS, "image '%s' already exists: remove it first", spec.name);
-	builds_add_job(api, JOB_CATALOG, summary, scope_own_project(api->caller), &spec, c);
+	builds_add_job(JOB_CATALOG, summary, scope_own_project(api->caller), &spec, c);
 	pack_map(&p);
 	pack_kv_str(&p, "id", spec.id);
 	pack_end(&p);

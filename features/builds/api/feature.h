@@ -40,8 +40,8 @@ extern const struct job_kind *const builds_jobs[];
 extern const struct alert_type builds_alerts[];
 
 /* job.c: add a job to @c. Its ID is random unless @spec has one. */
-void builds_add_job(struct api *api, const char *kind, const char *summary, const char *project,
-		    struct build_spec *spec, struct change *c);
+void builds_add_job(const char *kind, const char *summary, const char *project, struct build_spec *spec,
+		    struct change *c);
 /* [worker] Append what the worker has left as BUILD_PLAN in @directory. */
 void builds_read_plan(int directory, struct buf *ret);
 

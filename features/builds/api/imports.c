@@ -168,8 +168,7 @@ static int add_job(struct api *api, const struct import_spec *import, struct bui
 
 	if (import->uploaded)
 		return uploads_add_job(api, JOB_IMPORT, import->vm_project, spec, c, e);
-	builds_add_job(api, JOB_IMPORT, jobs_summarize_url(spec->url, summary) ? summary : "", import->vm_project, spec,
-		       c);
+	builds_add_job(JOB_IMPORT, jobs_summarize_url(spec->url, summary) ? summary : "", import->vm_project, spec, c);
 	return 0;
 }
 

@@ -20,8 +20,8 @@
 #define CHUNK_BYTES    (256u << 10)
 #define PLAN_BYTES_MAX (32u << 10)
 
-void builds_add_job(struct api *api, const char *kind, const char *summary, const char *project,
-		    struct build_spec *spec, struct change *c)
+void builds_add_job(const char *kind, const char *summary, const char *project, struct build_spec *spec,
+		    struct change *c)
 {
 	struct command_job_create job = {0};
 	struct buf packed = {0};

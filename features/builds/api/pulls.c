@@ -143,7 +143,7 @@ static int start(struct api *api, const struct apply_places *places, const char 
 		return e->code;
 	change_free(&state->wanted);
 	state->wanted_by = resource_key("vm", spec->name);
-	builds_add_job(api, JOB_PULL, summary,
+	builds_add_job(JOB_PULL, summary,
 		       store_project_exists(api->store, places->project) ? places->project : PROJECT_DEFAULT, spec,
 		       &state->wanted);
 	explicit_bzero(spec->password, sizeof spec->password);

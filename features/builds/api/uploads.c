@@ -57,7 +57,7 @@ int uploads_add_job(struct api *api, const char *kind, const char *project, stru
 	/* A repeated request gets the result of the first, whose job may have consumed the file. */
 	if (!assign.node && !store_job(api->store, spec->id, &(struct store_job){0}))
 		return err_set(e, PROTO_E_NOT_FOUND, GONE);
-	builds_add_job(api, kind, "an uploaded file", project, spec, c);
+	builds_add_job(kind, "an uploaded file", project, spec, c);
 	memcpy(assign.id, spec->id, sizeof assign.id);
 	change_add(c, &command_job_update_type, &assign);
 	return 0;

@@ -127,7 +127,7 @@ static int method_list_rehearsals(struct api *api, const struct msgpack_object *
 	pack_kv_u64(out, "due_again", l.due);
 	pack_kv_bool(out, "enabled", true);
 	pack_kv_u64(out, "round", node_rehearsal_round(api->node));
-	pack_kv_str(out, "failover", promise_answer_value(api, promise_of_cluster(api, may_fail)));
+	pack_kv_str(out, "failover", promise_answer_name(promise_of_cluster(api, may_fail)));
 	pack_kv_str(out, "may_fail", may_fail);
 	pack_end(out);
 	return 0;
