@@ -305,7 +305,7 @@ class Minority(Case):
     def test_one_node_of_three_waits_and_can_be_recovered(self):
         c = self.open("plain")
         c.start(1)
-        self.until(lambda: any("level" in problem for problem in c.status(1, stale=True)["problems"]),
+        self.until(lambda: "is raised once a quorum runs" in str(c.status(1, stale=True)["problems"]),
                    "the node says why it serves nothing")
         c.refusal(1, "vm", "start", "till", "--timeout", "2s")
         c.holds_for(lambda: not c.qemus("runs") and not c.qemus("till"), 3, "no guest runs")
