@@ -95,11 +95,10 @@ class Debian12(System):
         *demonstration, tests = quick_start()
         outputs = [self.show(command) for command in demonstration]
         self.assertIn("no acknowledged write was lost", outputs[0])
-        remedy = re.search(r"the tests need .* or run (\S+)", self.sh(tests, code=1))[1]
+        self.assertRegex(self.sh(tests, code=1), "the tests need .* or install micromamba")
         if not shutil.which("micromamba"):
             self.skipTest("micromamba is needed to install the tools of " + tests)
         shutil.copy(shutil.which("micromamba"), self.tree + "/usr/bin")
-        self.show(remedy)
         compiled = self.sh(COMPILED)
         self.assertRegex(self.show(tests), r"\n[1-9]\d* passed, 0 failed\n$")
         self.assertEqual(self.sh(COMPILED), compiled, "the quickstart's build was not reused")

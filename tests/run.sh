@@ -14,9 +14,13 @@ python=$(command -v "python$wanted" || echo python3)
 require GCC 16 "$(echo __GNUC__ | cc -E -P - 2>/dev/null)"
 require CMake 4.4 "$(cmake --version 2>/dev/null | sed -n 's/^cmake version //p')"
 require Python "$wanted" "$("$python" --version 2>/dev/null | sed 's/^Python //')"
+if [ ${#missing[@]} -gt 0 ] && [ ! -d build/tools/bin ] && command -v micromamba >/dev/null; then
+	echo "run.sh: installing GCC, CMake and Python into build/tools" >&2
+	tests/install-tools.sh && exec tests/run.sh "$@"
+fi
 if [ ${#missing[@]} -gt 0 ]; then
 	printf -v list '%s, ' "${missing[@]}"
-	echo "run.sh: the tests need ${list%, }: put them first in PATH, or run tests/install-tools.sh" >&2
+	echo "run.sh: the tests need ${list%, }: put them first in PATH, or install micromamba and run tests/install-tools.sh" >&2
 	echo "0 passed, 1 failed"
 	exit 1
 fi
