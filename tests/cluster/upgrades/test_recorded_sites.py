@@ -307,7 +307,7 @@ class Minority(Case):
         c.start(1)
         self.until(lambda: "is raised once a quorum runs" in str(c.status(1, stale=True)["problems"]),
                    "the node says why it serves nothing")
-        c.refusal(1, "vm", "start", "till", "--timeout", "2s")
+        self.assertIn("is raised once a quorum runs", c.refusal(1, "vm", "start", "till", "--timeout", "12s").stderr)
         c.holds_for(lambda: not c.qemus("runs") and not c.qemus("till"), 3, "no guest runs")
         self.assertLess(c.status(1, stale=True)["level"], LOWEST)
 
