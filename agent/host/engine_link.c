@@ -442,7 +442,7 @@ void engine_link_step(struct engine_link *l)
 
 bool engine_link_is_connected(const struct engine_link *l)
 {
-	return l->channel != NULL;
+	return engine_link_version(l)[0] != '\0';
 }
 
 bool engine_link_is_unsound(struct engine_link *l)
@@ -459,7 +459,7 @@ const char *engine_link_version(const struct engine_link *l)
 
 bool engine_link_row(struct engine_link *l, const struct engine_row *row)
 {
-	return engine_link_version(l)[0] && say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
+	return engine_link_is_connected(l) && say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
 }
 
 bool engine_link_drop(struct engine_link *l, const char *id, bool sets_aside)

@@ -57,7 +57,7 @@ struct engine_link_config {
 /* Once per turn of the loop: reads what the engine said, replaces it when it is gone or hangs, makes links. */
 void engine_link_step(struct engine_link *l);
 
-/* Between connected() and the connection's end. */
+/* From the engine's report of its version until the connection's end. */
 bool engine_link_is_connected(const struct engine_link *l);
 
 /* It died or hung again and again, or does not come. An end that was announced (SIGTERM) is no death, and a connection

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Certificates made without Kedge, and what a cluster does with them."""
+import base64
 import datetime
 import os
 import pathlib
@@ -16,6 +17,8 @@ import harness
 
 DAY = 86400
 YEAR = 365 * DAY
+# mbedTLS 2 gives ECDSA a NULL parameter, which cryptography refuses. An unknown algorithm of equal length replaces it.
+WITH_NULL, STAND_IN = bytes.fromhex("300c06082a8648ce3d0403020500"), bytes.fromhex("300c060a2a8648ce3d0403020000")
 # Preloaded, it shifts a process's wall clock by the number of seconds in SHIFT_S.
 SHIFT = """#define _GNU_SOURCE
 #include <stdlib.h>
@@ -51,12 +54,14 @@ def path(c, i, name):
 
 
 def load(file):
-    return x509.load_pem_x509_certificate(pathlib.Path(file).read_bytes())
+    pem = pathlib.Path(file).read_text("ascii").split(ssl.PEM_HEADER)[1].split(ssl.PEM_FOOTER)[0]
+    return x509.load_der_x509_certificate(base64.b64decode(pem).replace(WITH_NULL, STAND_IN))
 
 
 def has_signed(ca, cert):
     try:
-        ca.public_key().verify(cert.signature, cert.tbs_certificate_bytes, ec.ECDSA(hashes.SHA256()))
+        signed = cert.tbs_certificate_bytes.replace(STAND_IN, WITH_NULL)
+        ca.public_key().verify(cert.signature, signed, ec.ECDSA(hashes.SHA256()))
     except Exception:  # pylint: disable=broad-except
         return False
     return True

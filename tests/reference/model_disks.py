@@ -6,6 +6,7 @@ detaches itself when it is unmounted.
 """
 import collections
 import contextlib
+import ctypes
 import errno
 import fcntl
 import os
@@ -71,7 +72,8 @@ class Disk:
             "%s/model-disk is missing: run deploy/install-deps.sh for libfuse3-dev, and then configure and build again"
             % harness.BUILD)
         pathlib.Path(file).touch()
-        with open(os.memfd_create("disk"), "r+b") as content:
+        # conda-forge's Python lacks os.memfd_create().
+        with open(ctypes.CDLL(None).memfd_create(b"disk", 0), "r+b") as content:
             content.truncate(size)
             backing, fds = "/proc/self/fd/%d" % content.fileno(), [content.fileno()]
             subprocess.run([*MKFS, backing], pass_fds=fds, check=True)

@@ -35,8 +35,7 @@ void sim_acts_engines(struct world *w, unsigned node)
 	struct buf all = {0};
 
 	for (unsigned i = 0; i < SIM_VMS; i++) {
-		struct engine_status s = {
-			.incarnation = w->late || w->migrates ? w->volumes[i].s.nodes[node].disk.state.incarnation : 1};
+		struct engine_status s = {.incarnation = w->volumes[i].s.nodes[node].disk.state.incarnation};
 
 		if ((w->acts || w->late || w->migrates) && !w->volumes[i].s.nodes[node].up)
 			continue;

@@ -331,6 +331,15 @@ void sim_disks_check(struct world *w)
 	}
 }
 
+/* V36: after a power cut, a volume waits for the in-sync replica of the dead node until its VM is to run. */
+static bool awaits_dead_node(const struct world *w, struct vsim *s, const struct store_vm *vm)
+{
+	const struct volume_member *dead = w->dead ? vs_member(s, w->dead) : NULL;
+
+	return !vm->spec.run && dead && dead->in_sync &&
+	       vs_member(s, s->row.primary)->incarnation != s->nodes[s->row.primary].disk.state.incarnation;
+}
+
 /* P6: what runs has its disk, which is in sync wherever there is power, and every request has its answer. */
 void sim_disks_check_end(struct world *w, const struct store_vm *vm)
 {
@@ -340,7 +349,7 @@ void sim_disks_check_end(struct world *w, const struct store_vm *vm)
 	if (!w->disks || vm->spec.name[0] != 'v')
 		return;
 	v = &w->volumes[vm->spec.name[2] - '0'];
-	if (v->s.row.primary == w->dead)
+	if (v->s.row.primary == w->dead || awaits_dead_node(w, &v->s, vm))
 		return;
 	vs_check_end(&v->s);
 	if (!v->s.violation && vm->spec.run && executing(w, v->vm, &node) &&

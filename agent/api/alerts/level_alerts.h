@@ -6,9 +6,8 @@
 #include "agent/api/alerts/troubles.h"
 
 /* For printf, with the level of the state. */
-#define TROUBLE_LOW_LEVEL                                                                                           \
-	"the cluster state is at feature level %u, and is raised once a quorum runs release " RELEASE_LOWEST " or " \
-													     "newer"
+#define TROUBLE_LOW_LEVEL \
+	"the cluster state has feature level %u, and is raised once a quorum runs release " RELEASE_LOWEST " or newer"
 
 /* Adds an alert if @node gets no link because of its release. Returns whether it did. */
 bool level_alerts_add_outdated(struct trouble_list *l, const struct store_node *node);

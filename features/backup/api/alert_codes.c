@@ -134,9 +134,8 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_SITE_UNCONFIRMED] = {
 		.code = "site-unconfirmed", .severity = ALERT_WARNING,
 		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or runs "
-			 "a release older than " RELEASE_LOWEST ".",
-		.remedy = "run `kedge site vms` at the other site; define the plan there, or install release "
-			  RELEASE_LOWEST " or later",
+			 "a release that is too old.",
+		.remedy = "run `kedge site vms` at the other site; define the plan there, or upgrade that site",
 		.resolved = "no longer lacks reports from the other site",
 	},
 	[ALERT_SITE_LAGGING] = {

@@ -103,4 +103,4 @@ class OldServer(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    harness.main()

@@ -17,6 +17,7 @@ import harness
 import test_hotplug
 
 LIBC = ctypes.CDLL(None, use_errno=True)
+PIDFD_OPEN = 434  # conda-forge's Python lacks os.pidfd_open()
 PIDFD_GETFD, ETH_P_ALL, VIRTIO_HEADER = 438, 3, bytes(12)
 MAC, FOREIGN = bytes.fromhex("525400000009"), bytes.fromhex("00005e000101")
 UUID = "01004d56-0302-0504-0607-08090a0b0c0d"
@@ -84,7 +85,7 @@ class Appliance(harness.ClusterCase):
         info = pathlib.Path(subprocess.run(["grep", "-rls", "iff:", "/proc/%d/fdinfo" % qemu.pid], text=True,
                                            capture_output=True, check=False).stdout.split()[0])
         with contextlib.ExitStack() as stack:
-            process = stack.enter_context(open(os.pidfd_open(qemu.pid)))
+            process = stack.enter_context(open(LIBC.syscall(PIDFD_OPEN, qemu.pid, 0)))
             tap = stack.enter_context(open(LIBC.syscall(PIDFD_GETFD, process.fileno(), int(info.name), 0), "wb", 0))
             switch = stack.enter_context(packet_socket(self.c.hub, node.name))
             port = stack.enter_context(packet_socket(node.namespace, info.read_text().split()[-1]))

@@ -4,8 +4,8 @@
 import contextlib
 import pathlib
 
-import git_server
 import harness
+import git_server
 import stand_ins
 from stand_ins import disk, text_of
 from test_attachments import OWNER, attach, row_of, volume, worker

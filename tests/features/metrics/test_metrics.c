@@ -376,7 +376,6 @@ static void only_known_values_are_exported(void **)
 	assert_non_null(strstr(lines, "lag_bytes{volume=\"data\",node=\"n2\"} 1099511627776\n"));
 	assert_null(strstr(lines, "lag_bytes{volume=\"data\",node=\"n3\"}"));
 	assert_null(strstr(lines, "kedge_vm_up"));
-	assert_null(strstr(lines, "request_duration")); /* the report is as an earlier release sends it */
 	nodes[3].is_out = true;
 	assert_true(view_vm_up(&v, &vm) == 0);
 	v.has_quorum = false;

@@ -169,8 +169,6 @@ static void what_is_kept_is_left_alone(void **)
 	answer(true);
 	close_volumes();
 	open_as(2); /* as the other one sees it */
-	report(2, 22);
-	report(2, NODE_KEPT);
 	volumes_step(volumes);
 	assert_int_equal(n_members_told, 2);
 	opened.incarnation = 23;
