@@ -29,6 +29,16 @@ static struct host *leader(struct world *w)
 
 /* ---- what engines tell the leader, and what becomes of a replica that is given up ---- */
 
+bool sim_acts_has_new_incarnation(struct world *w, unsigned node)
+{
+	uint64_t before = w->hosts[node].incarnations;
+
+	w->hosts[node].incarnations = 0;
+	for (unsigned i = 0; i < SIM_VMS; i++)
+		w->hosts[node].incarnations ^= w->volumes[i].s.nodes[node].disk.state.incarnation;
+	return w->hosts[node].incarnations != before;
+}
+
 /* In other histories all replicas are said to be open, as by a status that is old: the leader must bear that, too. */
 void sim_acts_engines(struct world *w, unsigned node)
 {

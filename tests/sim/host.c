@@ -239,7 +239,7 @@ static void poll_event(struct world *w, struct event *e)
 	sim_sick_turn(w, &w->hosts[e->node]);
 	if (w->unsound || w->migrates)
 		set_info(w, &w->hosts[e->node]);
-	if (w->acts || w->late || (w->migrates && w->disks))
+	if (w->acts || w->late || (w->disks && (w->migrates || sim_acts_has_new_incarnation(w, e->node))))
 		sim_acts_engines(w, e->node);
 	sim_after(w, 25 * USEC_PER_MS, poll_event, OWNER_AGENT, e->node);
 	sim_guard_ensure(w, e->node);

@@ -111,6 +111,7 @@ struct folder {
 };
 
 struct host {
+	uint64_t incarnations; /* of its replicas, combined */
 	unsigned id;
 	bool up;          /* the machine has power */
 	uint64_t boot;    /* counts machine lives */
@@ -381,6 +382,8 @@ uint64_t sim_folders_server(void *ctx, node_id_t node);
 
 /* ---- acts_disks.c ---- */
 void sim_acts_disks_start(struct world *w);
+/* Whether a replica on @node has a new incarnation since the last call. Every engine reports that. */
+bool sim_acts_has_new_incarnation(struct world *w, unsigned node);
 /* What the engine of @node says of its replicas. */
 void sim_acts_engines(struct world *w, unsigned node);
 
