@@ -21,7 +21,8 @@ struct typed {
 	struct tm tm;
 	usec_t fraction;
 	long offset; /* seconds */
-	bool has_date, has_zone, is_local;
+	bool has_date, has_zone;
+	bool could_be_utc; /* a date in digits without a zone, which a script may have taken from UTC output */
 	enum { NO_TIME, MINUTES, SECONDS, FRACTION } precision;
 };
 
@@ -84,7 +85,7 @@ static bool read_named_day(const char **at, usec_t now, struct typed *t)
 		if (skip(at, days[i]) && localtime_r(&(time_t){(time_t)(now / USEC_PER_SEC)}, &today)) {
 			t->tm = (struct tm){
 				.tm_year = today.tm_year, .tm_mon = today.tm_mon, .tm_mday = today.tm_mday + i - 1};
-			return t->has_date = t->is_local = true;
+			return t->has_date = true;
 		}
 	return false;
 }
@@ -150,13 +151,15 @@ static bool parse(const char *given, usec_t now, struct typed *ret)
 	const char *at = given + strspn(given, " ");
 
 	tzset();
-	*ret = (struct typed){.is_local = isatty(STDOUT_FILENO)};
-	if (!read_named_day(&at, now, ret) && !read_date(&at, ret))
-		ret->is_local = true;
+	*ret = (struct typed){0};
+	ret->could_be_utc = !read_named_day(&at, now, ret) && read_date(&at, ret);
 	at += ret->has_date ? strspn(at, "Tt ") : 0;
 	if ((!ret->has_date || isdigit((unsigned char)*at)) && !read_time_of_day(&at, ret))
 		return false;
-	return read_zone(&at, ret) && *at == '\0';
+	if (!read_zone(&at, ret))
+		return false;
+	ret->could_be_utc &= !ret->has_zone;
+	return *at == '\0';
 }
 
 /* ---- the meaning ---- */
@@ -170,7 +173,7 @@ static usec_t resolve(const struct typed *t, struct tm day)
 			.tm_min = t->tm.tm_min,
 			.tm_sec = t->tm.tm_sec,
 			.tm_isdst = -1};
-	time_t at = t->has_zone || !t->is_local ? timegm(&tm) - t->offset : mktime(&tm);
+	time_t at = t->has_zone ? timegm(&tm) - t->offset : mktime(&tm);
 
 	return at > 0 ? (usec_t)at * USEC_PER_SEC + t->fraction : t->fraction;
 }
@@ -207,13 +210,48 @@ static int refuse(const char *option, const char *given, struct err *e)
 	return err_set(e, PROTO_E_INVALID, "%s: invalid time '%.40s': " FORMS, option, given);
 }
 
+/* The minutes by which the local reading of @t precedes its reading as UTC; 0 if it has only one reading. */
+static long minutes_from_utc(const struct typed *t)
+{
+	struct tm utc = t->tm, local = t->tm;
+
+	local.tm_isdst = -1;
+	return t->could_be_utc ? (long)(timegm(&utc) - mktime(&local)) / 60 : 0;
+}
+
+/* Only a terminal shows local times, so elsewhere the user may mean either zone. */
+static int check_zone(const char *given, const struct typed *t, struct err *e)
+{
+	long minutes = minutes_from_utc(t);
+
+	if (minutes == 0 || isatty(STDOUT_FILENO))
+		return 0;
+	return err_set(e, PROTO_E_INVALID,
+		       "ambiguous time, because the output is not a terminal: write '%.40s%c%02ld:%02ld' for local "
+		       "time, or '%.40sZ' for UTC",
+		       given, minutes < 0 ? '-' : '+', labs(minutes) / 60, labs(minutes) % 60, given);
+}
+
+/* Without a colon, it may be a snapshot's name, which only the cluster can tell. */
+static bool parse_point(const char *given, struct typed *ret)
+{
+	return given && strchr(given, ':') && parse(given, clock_wall(), ret);
+}
+
+int time_check_point(const char *given, struct err *e)
+{
+	struct typed t;
+
+	return parse_point(given, &t) ? check_zone(given, &t, e) : 0;
+}
+
 /* The precision is kept, because a time also stands for its whole minute or second. */
 const char *time_in_utc(const char *given, char ret[TIME_BYTES])
 {
 	struct typed t;
 	usec_t wall;
 
-	if (!given || !strchr(given, ':') || !parse(given, clock_wall(), &t))
+	if (!parse_point(given, &t))
 		return given;
 	wall = wall_of(&t, clock_wall(), false);
 	if (t.precision == FRACTION)
@@ -228,12 +266,15 @@ int time_read_future(const char *option, const char *given, usec_t *ret, struct 
 	usec_t now = clock_wall(), later;
 	struct typed t;
 
-	if (parse_duration(given, &later))
+	if (parse_duration(given, &later)) {
 		*ret = now + later;
-	else if (parse(given, now, &t))
-		*ret = wall_of(&t, now, true);
-	else
+		return 0;
+	}
+	if (!parse(given, now, &t))
 		return refuse(option, given, e);
+	if (check_zone(given, &t, e) < 0)
+		return e->code;
+	*ret = wall_of(&t, now, true);
 	return 0;
 }
 
@@ -264,12 +305,17 @@ static int read_bound(const struct args *args, const char *option, usec_t now, s
 	return 0;
 }
 
+static bool is_exact(const struct bound *b)
+{
+	return !b->is_time_of_day && minutes_from_utc(&b->typed) == 0;
+}
+
 /* A script that gives exact times gets no further output. */
 static void print_period(const struct bound *since, const struct bound *until)
 {
 	char from[TIME_BYTES] = "the beginning", to[TIME_BYTES] = "now";
 
-	if (!isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO) && !since->is_time_of_day && !until->is_time_of_day)
+	if (!isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO) && is_exact(since) && is_exact(until))
 		return;
 	if (since->given)
 		format_local(since->wall, from, sizeof from);

@@ -2,7 +2,7 @@
  * The cluster's times are in UTC. A terminal shows them in the local zone, and commands accept what they show.
  *
  * A time is a date, a time of day or both, with an optional zone; or a duration, which means that long ago. Without a
- * zone, a date is in the zone of the output: local on a terminal, and else UTC. A time of day alone is always local. */
+ * zone, it is local. Other output than a terminal has UTC, so there a command that acts on a date needs its zone. */
 #ifndef KEDGE_CLI_TIMES_H
 #define KEDGE_CLI_TIMES_H
 
@@ -14,6 +14,9 @@ struct args;
 
 /* If @text is a UTC time and the output is a terminal, replace it by the local time with its offset. Returns @text. */
 char *time_localize(char *text, size_t size);
+
+/* Refuse the selector of a restore point, which may be NULL, if it is a time whose zone is in doubt. */
+[[nodiscard]] int time_check_point(const char *given, struct err *e);
 
 /* @given in UTC and with its precision, if it has a time of day; else @given itself, which may be a name or NULL. */
 const char *time_in_utc(const char *given, char ret[TIME_BYTES]);

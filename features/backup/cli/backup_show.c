@@ -18,11 +18,14 @@
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
 	char utc[TIME_BYTES];
-	int rc = ask_call(args, ASK_READ, "backup.points",
-			  ARGS(ARG_STR("name", vm), ARG_STR("at", time_in_utc(at, utc)),
-			       ARG_STR("target", option_value(args, "--target")), ARG_STR("cluster", args->cluster)),
-			  ret, e);
+	int rc = time_check_point(at, e);
 
+	if (rc < 0)
+		return rc;
+	rc = ask_call(args, ASK_READ, "backup.points",
+		      ARGS(ARG_STR("name", vm), ARG_STR("at", time_in_utc(at, utc)),
+			   ARG_STR("target", option_value(args, "--target")), ARG_STR("cluster", args->cluster)),
+		      ret, e);
 	backup_print_warnings(ret->result);
 	return rc;
 }

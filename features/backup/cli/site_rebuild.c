@@ -206,8 +206,10 @@ int command_site_rebuild(const struct args *args, struct err *e)
 {
 	struct rpc_answer plan = {0};
 	char id[NAME_BYTES_MAX] = "";
-	int rc = define_target(args, e);
+	int rc = time_check_point(option_value(args, "--at"), e);
 
+	if (rc == 0)
+		rc = define_target(args, e);
 	if (rc == 0)
 		rc = ask_plan(args, &plan, e);
 	if (rc == 0 && !args->json)

@@ -167,6 +167,8 @@ static int find_point(const struct args *args, struct step *step, struct err *e)
 	const char *target = option_value(args, "--target");
 	char name[NAME_BYTES_MAX];
 
+	if (time_check_point(args->words[1], e) < 0)
+		return e->code;
 	if (!target && ask_point(args, BUILTIN, step, &(struct err){0}) == 0 &&
 	    strcmp(text_of(step->point, "snapshot", name, sizeof name), args->words[1]) == 0)
 		return 0;

@@ -65,7 +65,7 @@ int command_stack_restore(const struct args *args, struct err *e)
 {
 	char target[NAME_BYTES_MAX], utc[TIME_BYTES];
 	struct rpc_answer plan = {0};
-	int rc = choose_target(args, target, e);
+	int rc = time_check_point(option_value(args, "--at"), e) < 0 ? e->code : choose_target(args, target, e);
 	const struct arg *params = ARGS(ARG_STR("target", target), ARG_STR("stack", args->words[0]),
 					ARG_STR("at", time_in_utc(option_value(args, "--at"), utc)));
 

@@ -212,7 +212,7 @@ static int check_options(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "--at reads the point from the target; remove --skip-sync");
 	if (option_flag(args, "--no-start") && option_flag(args, "--end-test"))
 		return err_set(e, PROTO_E_INVALID, "--end-test starts nothing; remove --no-start");
-	return 0;
+	return time_check_point(option_value(args, "--at"), e);
 }
 
 /* Returns true for the dry run of a failback. The real command would begin with a sync, which may reveal that the other

@@ -49,7 +49,7 @@ class Typed(harness.ClusterCase):
                              ("2026-03-01 10:05 +02:00", utc), ("2026-03-01T03:05-0500", utc),
                              ("2026-03-01", local.replace(hour=0, minute=0))):
             self.assertEqual(self.period("incidents", "--since", text, *future)[0], wanted, text)
-        self.assertEqual(self.period("audit", "ls", "--since", "2026-03-01T08:05", is_terminal=False), [utc, None])
+        self.assertEqual(self.period("audit", "ls", "--since", "2026-03-01T08:05", is_terminal=False), [local, None])
         days = {datetime.datetime.now(ZONE).date() - DAY}
         since = self.period("incidents", "--since", "yesterday 22:00")[0]
         days.add(datetime.datetime.now(ZONE).date() - DAY)
@@ -57,6 +57,25 @@ class Typed(harness.ClusterCase):
         for text in "24:00", "8", "8:5", "2026-02-30", "2026-03-01 8:00 pm", "1969-01-01", "soon", "":
             done = self.c.command(1, "events", "--since", text, check=False)
             self.assertRegex(f"{done.returncode} {done.stderr}", "^2 .*invalid time .*yesterday 22:00", text)
+
+    def piped(self, line, zone=ZONE.key):
+        return subprocess.run([KEDGE, "--dir", self.c.node(1).dir, *line.split()], stdin=subprocess.DEVNULL, text=True,
+                              capture_output=True, env={**os.environ, "TZ": zone}, check=False, timeout=60)
+
+    def test_a_script_must_give_the_zone_of_a_time_that_it_acts_on(self):
+        for line in ("restore till@%s --as copy", "snapshot rollback till %s", "snapshot rm till %s",
+                     "site rebuild nas --at %s", "site failover plan --unplanned --at %s",
+                     "site failover plan --test --at %s", "stack restore shop --target nas --at %s",
+                     "maintenance start --all --for 1h --dry-run --at %s"):
+            done = self.piped(line % "2099-03-01T08:05")
+            self.assertRegex(f"{done.returncode} {done.stderr}", r"^2 .*ambiguous.*T08:05\+05:45'.*T08:05Z'", line)
+            for time, zone in (("2099-03-01T08:05", "UTC"), ("2099-03-01T08:05Z", ZONE.key), ("8:05", ZONE.key),
+                               ("2099-03-01T08:05+05:45", ZONE.key)):
+                self.assertNotRegex(self.piped(line % time, zone).stderr, "ambiguous|usage|unknown", line)
+
+    def test_a_period_in_a_pipe_is_shown_if_its_zone_matters(self):
+        self.assertIn("from 2026-03-01T00:00:00+05:45", self.piped("events --since 2026-03-01").stderr)
+        self.assertEqual(self.piped("events --since 2026-03-01", "UTC").stderr, "")
 
     def test_no_name_is_acted_on_unless_all_exist(self):
         for args, text in ((("vm", "start", "till", "tlil"), "not found"), (("vm", "rm", "db", "gone"), "not found"),
