@@ -118,6 +118,8 @@ bool backups_find_set(const struct backups *b, const struct store_repository *ro
 
 /* Returns the error with which @target has failed the leader's last test, or NULL. */
 const char *backups_target_error(const struct backups *b, const char *target);
+/* Returns whether the leader's last test of @target was of its current spec. */
+bool backups_target_is_tested(const struct backups *b, const char *target);
 /* Returns whether @target, with its current spec, has passed the leader's last test. */
 bool backups_target_has_passed(const struct backups *b, const char *target);
 

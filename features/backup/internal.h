@@ -44,7 +44,7 @@ struct target_health {
 	/* The deadline of the test whose result is recorded here. A test that began earlier cannot replace the
 	 * result. */
 	usec_t deadline;
-	uint64_t passed_index; /* the log index that the test has seen, or 0 if the test failed */
+	uint64_t tested_index; /* the log index that the test has seen */
 	char error[BACKUP_TEXT_BYTES_MAX];
 };
 

@@ -283,7 +283,7 @@ static int record_cb(struct task *t, void *arg)
 		return 0;
 	}
 	text_fit(health->error, sizeof health->error, has_failed ? t->error.text : "");
-	health->passed_index = has_failed ? 0 : t->query.index;
+	health->tested_index = t->query.index;
 	health->next = clock_boottime() + (has_failed ? RETRY_AFTER : TEST_EVERY);
 	return 0;
 }
@@ -353,13 +353,18 @@ const char *backups_target_error(const struct backups *b, const char *target)
 	return slot < BACKUP_TARGETS_MAX && b->targets[slot].error[0] ? b->targets[slot].error : NULL;
 }
 
-bool backups_target_has_passed(const struct backups *b, const char *target)
+bool backups_target_is_tested(const struct backups *b, const char *target)
 {
 	size_t slot = slot_of(b, target);
 	struct store_resource row;
 
 	return slot < BACKUP_TARGETS_MAX && store_resource(b->config.store, BACKUP_TARGET_KIND, target, &row) &&
-	       b->targets[slot].passed_index >= row.revision;
+	       b->targets[slot].tested_index >= row.revision;
+}
+
+bool backups_target_has_passed(const struct backups *b, const char *target)
+{
+	return backups_target_is_tested(b, target) && !backups_target_error(b, target);
 }
 
 static bool is_used(const struct backups *b, const char *target)

@@ -89,12 +89,15 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
-/* Reports the target as not ready if it has failed its last test. */
+/* Reports the result of the last test of the target's current spec, or that it has had none. */
 static void readiness(struct api *api, const char *name, struct readiness *ret)
 {
-	const char *error = backups_target_error(backup_state(api)->backups, name);
+	const struct backups *backups = backup_state(api)->backups;
+	const char *error = backups_target_error(backups, name);
 
-	if (error)
+	if (!backups_target_is_tested(backups, name))
+		readiness_wait(ret, NEEDS_NOTHING, "not tested yet");
+	else if (error)
 		readiness_fail(ret, NEEDS_OTHERS, "%s", error);
 }
 
