@@ -267,6 +267,17 @@ static bool is_default_unmounted(const struct engine *g)
 	return fd == -ENODEV;
 }
 
+/* Without a named pool, the default pool has no probe that would do this. */
+static void remember_default(const struct engine *g)
+{
+	int fd = erase_open_parent(g->dir);
+
+	if (fd < 0)
+		return;
+	mount_remember(g->dir, fd);
+	(void)close(fd);
+}
+
 /* On another file system than the node's state. One that has shut down may refuse to tell. */
 static bool is_default_apart(const struct engine *g)
 {
@@ -314,6 +325,8 @@ static void list_run(struct job *j)
 	}
 	if (d)
 		(void)closedir(d);
+	if (!x->names.len)
+		remember_default(x->g);
 	x->is_default_apart = (x->names.len && is_default_apart(x->g)) || is_default_unmounted(x->g);
 	if (x->cleanup.len && notes_put_cleanup(x->g->dir, &x->cleanup) < 0)
 		x->cleanup.len = 0;

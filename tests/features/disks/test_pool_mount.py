@@ -7,20 +7,23 @@ import unittest
 import disks
 import harness
 import pools
+import previous_release
 from faulty_disks import MIB
 from pools import DEADLINE, Pool, Writer
 
 
-class Unmounted(unittest.TestCase):
+class Case(unittest.TestCase):
+    def make_cluster(self):
+        return harness.NoGuests(1, name="pool-mount")
+
     def setUp(self):
-        c = self.c = self.enterContext(harness.NoGuests(1, name="pool-mount"))
+        c = self.c = self.enterContext(self.make_cluster())
         self.path = pathlib.Path(c.node(1).dir, "volumes")
         self.device = self.enterContext(pools.loop_device(c.root + "/default.img"))
         pools.run("mkfs.ext4", "-q", self.device)
         c.kill_node(1)
         pools.run("mount", "--mkdir", self.device, self.path)
         c.start(1)
-        Pool(self, 1, "hdd", "ext4").wait("ok")
         c.wait_for(c.has_room, DEADLINE, "the node has reported its disk")
 
     def create(self, name, pool):
@@ -38,6 +41,51 @@ class Unmounted(unittest.TestCase):
             self.assertEqual(list(self.path.glob("*/data")), [])
             return "pool 'default' is not mounted" in (disks.volume(self.c, 1, name)["problem"] or "")
         self.c.wait_for(is_refused, DEADLINE, name + " waits for the pool", poll=0.3)
+
+    def reboot_without_disk(self):
+        self.c.kill_node(1)
+        pools.run("umount", "--lazy", self.path)
+        before = {*self.path.iterdir(), self.path / ".check"}  # the file with which kedged tests the disk
+        self.c.start(1)
+        self.wait_refused("old")
+        self.c.wait_for(lambda: "pool default is unmounted" in str(self.c.status(1)["alerts"]), DEADLINE,
+                        "an alert says so", poll=0.5)
+        self.assertLessEqual(set(self.path.iterdir()), before)
+        pools.run("mount", self.device, self.path)
+        self.wait_state("ok")
+        self.wait_in("old", "default")
+
+
+class OnlyPool(Case):
+    def test_the_system_disk_does_not_replace_it(self):
+        self.create("old", "default")
+        self.wait_in("old", "default")
+        self.reboot_without_disk()
+
+
+class Upgrade(Case):
+    slow = True
+    step_needs = (previous_release.STEP,)
+
+    def make_cluster(self):
+        return previous_release.Cluster(1, "pool-mount")
+
+    def test_an_existing_node_is_protected_also_after_a_rollback(self):
+        self.create("old", "default")
+        harness.set_option(self.c.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1h")
+        for source in harness.BUILD, previous_release.folder():
+            self.wait_in("old", "default")
+            self.c.kill_node(1)
+            previous_release.install(self.c.node(1), source)
+            self.c.start(1)
+        self.wait_in("old", "default")
+        self.reboot_without_disk()
+
+
+class Unmounted(Case):
+    def setUp(self):
+        super().setUp()
+        Pool(self, 1, "hdd", "ext4").wait("ok")
 
     def test_replicas_wait_for_it(self):
         self.create("v", "hdd")
