@@ -12,6 +12,7 @@ kedge_library(backup SOURCES
   ../snapshots/view.c
   caches.c
   catalog.c
+  configuration_points.c
   conflicts.c
   definition.c
   definition_restore.c

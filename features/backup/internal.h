@@ -161,6 +161,7 @@ struct operation {
 	struct task *task;
 	struct repository_request request;
 	const char *path; /* relative to the target's prefix; NULL: the path of the task's repository */
+	const struct backup_source *source; /* another repository to read, on an external target; NULL: the task's */
 	bool shows_progress;
 	const struct copy_set *copies; /* the copies of a built-in repository to use; NULL: all in the store */
 
@@ -238,6 +239,12 @@ int repository_forget(struct task *t);
 /* The task body of a dry run: answers with the points that repository_forget() would delete or, if the task has no
  * point, repository_prune(). */
 void repository_dry_run(struct task *t);
+
+/* ---- configuration_points.c ---- */
+
+/* Appends to @ret a struct repository_range for each run of points that a point of a VM or volume needs. The task's
+ * repository is that of the configuration. If that cannot be listed, all points are needed. */
+void configuration_find_needed(struct task *t, struct buf *ret);
 
 /* ---- destroy.c, expiry.c, caches.c ---- */
 

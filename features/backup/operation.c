@@ -35,6 +35,11 @@ void operation_disk_name(size_t i, char ret[NAME_BYTES_MAX])
 
 /* ---- the location ---- */
 
+static const struct backup_source *source_of(const struct operation *op)
+{
+	return op->source ? op->source : &op->task->spec.source;
+}
+
 static void read_secret(struct store *store, const char *kind, const char *name, const char *field, char *ret,
 			size_t size)
 {
@@ -85,7 +90,7 @@ static enum repository_target type_of(const struct backup_target_spec *target)
 static int locate(const struct operation *op, struct repository_location *ret)
 {
 	const struct backups_config *config = &op->task->backups->config;
-	const struct backup_source *source = &op->task->spec.source;
+	const struct backup_source *source = source_of(op);
 	struct backup_source named = *source;
 	struct backup_target_spec target = {0};
 	char own[BACKUP_PATH_BYTES];
@@ -156,9 +161,9 @@ static bool wants_lookup(const struct operation *op)
 static int prepare_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
-	const struct backup_source *source = &t->spec.source;
 	struct preparation *preparation = arg;
 	struct operation *op = preparation->op;
+	const struct backup_source *source = source_of(op);
 	struct store_watch watch;
 
 	if (!op->path && load_row(config, source, &op->row))
@@ -443,7 +448,7 @@ static int receive(struct operation *op)
 /* Creates the parent directory of all caches, and sets the path of this repository's cache in the request. */
 static int make_cache(struct operation *op)
 {
-	const struct backup_source *source = &op->task->spec.source;
+	const struct backup_source *source = source_of(op);
 	char parent[PATH_BYTES_MAX];
 
 	(void)snprintf(parent, sizeof parent, "%.800s/backup", op->task->backups->config.dir);

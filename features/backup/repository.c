@@ -240,6 +240,19 @@ static int retention_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Completes @request with what the retention keeps. @needed is the storage for request->needed. */
+static int add_retention(struct task *t, struct repository_request *request, struct buf *needed)
+{
+	const struct repository_keep *keep = &request->keep;
+	int rc = task_call(t, retention_cb, &request->keep);
+	bool expires = keep->last | keep->hourly | keep->daily | keep->weekly | keep->monthly | keep->yearly;
+
+	if (rc == 0 && expires && subject_kind(t->spec.source.key.uuid) == SUBJECT_CONFIGURATION)
+		configuration_find_needed(t, needed);
+	request->needed = (struct message_bin){needed->data, needed->len};
+	return rc;
+}
+
 /* Records the outcome of a prune in the repository's row. A prune that stops at damage counts as done: damage has its
  * own alert, and needs an administrator, not a retry. A reader's lock is an error only after LOCKED_GRACE. */
 static void note_retention(struct task *t, const struct operation *op, int rc)
@@ -261,17 +274,19 @@ static int collect_once(struct task *t, const char *point, struct repository_res
 					   .accept_loss = t->spec.accept_loss,
 					   .bytes_per_sec = t->rules.bandwidth},
 			       .shows_progress = true};
+	struct buf needed = {0};
 	int rc = repository_claim(t);
 
 	CHECK(rc < 0 || t->gen > 0); /* B9: only the owner deletes */
 	text_fit(op.request.point, sizeof op.request.point, point);
 	if (rc == 0 && !point[0])
-		rc = task_call(t, retention_cb, &op.request.keep);
+		rc = add_retention(t, &op.request, &needed);
 	if (rc == 0)
 		rc = task_call(t, spare_cb, &op.request);
 	if (rc == 0)
 		rc = operation_run(&op);
 	operation_close(&op);
+	buf_free(&needed);
 	repository_note_damage(t, &op);
 	*ret = op.result;
 	if (!point[0])
@@ -419,7 +434,8 @@ void repository_dry_run(struct task *t)
 {
 	struct operation op = {
 		.task = t, .request = {.operation = REPOSITORY_COLLECT_DRY_RUN, .accept_loss = t->spec.accept_loss}};
-	int rc = t->spec.point[0] ? check_forget(t) : task_call(t, retention_cb, &op.request.keep);
+	struct buf needed = {0};
+	int rc = t->spec.point[0] ? check_forget(t) : add_retention(t, &op.request, &needed);
 
 	text_fit(op.request.point, sizeof op.request.point, t->spec.point);
 	if (rc >= 0)
@@ -433,4 +449,5 @@ void repository_dry_run(struct task *t)
 	else
 		t->error.code = PROTO_E_INVALID;
 	operation_close(&op);
+	buf_free(&needed);
 }

@@ -107,6 +107,18 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 	return damaged;
 }
 
+static bool is_needed(const struct repository_request *request, uint64_t number)
+{
+	struct repository_range range;
+
+	for (size_t at = 0; at + sizeof range <= request->needed.n; at += sizeof range) {
+		memcpy(&range, request->needed.p + at, sizeof range);
+		if (number >= range.first && number <= range.last)
+			return true;
+	}
+	return false;
+}
+
 /* Drops the requested point and the expired points, and marks the blobs of the rest. With `accept_loss`, drops damaged
  * points instead of expired points, because retention must count only points that stay. */
 static int choose_points(struct collection *c, struct err *e)
@@ -122,7 +134,8 @@ static int choose_points(struct collection *c, struct err *e)
 	retention_select(points, COUNT(struct point, &r->points), &r->request.keep, keeps);
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
 		keeps[i] |= r->request.accept_loss || points[i].info.number < r->request.held_before ||
-			    strstr(r->request.spare, points[i].info.id);
+			    strstr(r->request.spare, points[i].info.id) ||
+			    is_needed(&r->request, points[i].info.number);
 	do
 		rc = mark_points(c, keeps, e);
 	while (rc > 0);

@@ -17,7 +17,7 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
      F(U32, patience_sec), F(BOOL, wants_shadows), F(U64, held_before), F(BOOL, wants_digests), F(BOOL, reads_changes),
      F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader), F(U32, first_slice), F(BOOL, lists_clusters),
-     F(BOOL, wants_lookup));
+     F(BOOL, wants_lookup), F(BIN, needed));
 #undef T
 
 #define T struct repository_location

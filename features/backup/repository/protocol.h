@@ -92,6 +92,11 @@ struct repository_keep {
 	uint64_t within_sec; /* keeps all points up to this many seconds older than the third newest point */
 };
 
+/* The points whose numbers are from @first to @last. */
+struct repository_range {
+	uint64_t first, last;
+};
+
 /* Packs are divided into this many slices by their names, so that successive verifications read different packs. */
 #define REPOSITORY_SLICES 100
 
@@ -136,6 +141,8 @@ struct repository_request {
 	uint32_t first_slice; /* VERIFY: the first of the REPOSITORY_SLICES slices of packs to read */
 	bool lists_clusters;  /* BROWSE: skip directories whose names are not cluster IDs, without opening them */
 	bool wants_lookup;    /* use lookup files (B24): write and verify them, or read them instead of the index */
+	struct message_bin
+		needed; /* COLLECT: an array of struct repository_range, whose points `keep` does not expire */
 };
 
 enum repository_target {
