@@ -51,5 +51,4 @@ target: nas
 vms: [postgresql]
 interval: 1h
 keep: {hourly: 24, daily: 14, monthly: 6}
-hold-unusual: true
 drill: {interval: 7d, console: ready to accept connections}

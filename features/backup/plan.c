@@ -380,7 +380,7 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		rules.verify_interval = stricter(rules.verify_interval, policy->verify_interval);
 		if (policy->verify_interval)
 			rules.verify_percent = (uint32_t)larger(rules.verify_percent, policy->verify_percent);
-		rules.hold_unusual |= policy->hold_unusual;
+		rules.hold_unusual |= policy->hold_unusual && !store_target_is_builtin(policy->target);
 		if (subject_kind(duty->key.uuid) != SUBJECT_VM)
 			continue;
 		rules.freeze |= policy->freeze;

@@ -32,9 +32,6 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (p->n_include > 0 && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
 		return mistake_set(m, unpack_key(root, "include"),
 				   "only VMs have snapshots; omit include, or use another target");
-	if (p->hold_unusual && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
-		return mistake_set(m, unpack_key(root, "hold-unusual"),
-				   "snapshots are not checked; omit hold-unusual, or use another target");
 	if (calendar_parse_window(p->window, &calendar, &e) < 0)
 		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
 	if (p->drill.schedule[0] && calendar_parse_schedule(p->drill.schedule, &calendar, &e) < 0)
@@ -110,8 +107,10 @@ static const struct field fields[] = {
 	{"keep-erased",
 	 "how long the backups of erased members of VM sets and of removed images stay; 0s means forever",
 	 DURATION(keep_erased), .max = 3660 * DAY, .preset = "0s", .in_specs = true},
-	{"hold-unusual", "after a backup that looks like ransomware, raise an alert and keep all earlier points",
-	 BOOL(hold_unusual), .preset = "false", .in_specs = true},
+	{"hold-unusual",
+	 "after a backup that looks like ransomware, raise an alert and keep all earlier points; snapshots inside the "
+	 "cluster are not checked",
+	 BOOL(hold_unusual), .shows_default = true, .preset = "true", .in_specs = true},
 	{"prune-interval", "time between runs that apply the retention; each follows a backup",
 	 DURATION(prune_interval), .min = USEC_PER_SEC, .max = 366 * DAY, .preset = "1d", .in_specs = true},
 	{"verify-interval", "time between verifications of each VM's backups; 0s means never",

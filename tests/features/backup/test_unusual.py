@@ -47,11 +47,34 @@ class Case(test_backups.Backups):
 
     def set_policy(self, hold_unusual):
         self.c.apply(None, "kind: backup-policy\nname: daily\ntarget: nas\nvms: [files]\ninterval: 24h\n"
-                           "keep: {last: 1}\n" + "hold-unusual: true\n" * hold_unusual)
+                           "keep: {last: 1}\n" + ("" if hold_unusual else "hold-unusual: false\n"))
 
     def prune(self):
         self.run_kedge("backup", "prune", "files")
         return [point["id"] for point in self.points("files")]
+
+
+class Default(Case):
+    nodes = 1
+
+    def test_a_policy_holds_backups_unless_it_says_otherwise(self):
+        self.attach()
+        self.set_policy(hold_unusual=True)
+        self.c.apply(None, "{kind: backup-policy, name: local, target: builtin, vms: [files], interval: 24h}")
+        self.assertFalse(self.back_up())
+        self.run_kedge("snapshot", "create", "files", "before")
+        self.write(random.randbytes(20 * MIB))
+        self.run_kedge("snapshot", "create", "files", "after")
+        self.assertNotIn("on hold", self.run_kedge("backup", "ls"), "snapshots are not checked")
+        self.run_kedge("snapshot", "rm", "files", "before")
+        self.assertTrue(self.back_up())
+        before = {point["id"] for point in self.points("files")}
+        self.run_kedge("backup", "prune", "files", "--target", "nas")
+        self.assertLessEqual(before, {point["id"] for point in self.points("files")})
+        self.run_kedge("backup-policy", "set", "local", "target=nas")
+        self.assertIn("hold-unusual: true", self.run_kedge("get", "backup-policy", "local"))
+        self.set_policy(hold_unusual=False)
+        self.assertIn("hold-unusual: false", self.run_kedge("get", "backup-policy", "daily"))
 
 
 class Hold(Case):
@@ -64,10 +87,9 @@ class Hold(Case):
         self.assertFalse(self.back_up())
         self.set_policy(hold_unusual=False)
         self.write(photos)
-        self.assertFalse(self.back_up(), "the check is off by default")
+        self.assertFalse(self.back_up(), "the check is off")
         (good,) = self.prune()
         self.set_policy(hold_unusual=True)
-        self.assertIn("snapshots are not checked", self.refused("backup-policy", "set", "daily", "target=builtin"))
 
         self.write(random.randbytes(20 * MIB))
         self.assertTrue(self.back_up(), "the first backup with the check is judged")

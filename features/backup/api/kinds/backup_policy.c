@@ -3,6 +3,37 @@
 #include "agent/api/kinds.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/kinds/backup_policy.h"
+#include "store/backups/snapshots.h"
+
+#include <string.h>
+
+/* Stores a policy for snapshots without the default of hold-unusual. It has no effect there, but release 0.12 would put
+ * snapshots on hold, and refuse changes of the policy. */
+static int validate(struct plan *plan, struct mistake *)
+{
+	const struct backup_policy_spec *spec = plan->spec;
+	const struct msgpack_object *stored, *key, *value;
+	struct buf packed = {0};
+	struct pack p = {.out = &packed};
+	char name[NAME_BYTES_MAX];
+	struct unpack u;
+
+	if (!spec->hold_unusual || !store_target_is_builtin(spec->target))
+		return 0;
+	stored = kind_open(&u, &plan->packed);
+	pack_map(&p);
+	for (size_t i = 0; unpack_pair(stored, i, &key, &value); i++) {
+		if (unpack_str(key, name, sizeof name) && strcmp(name, "hold-unusual") == 0)
+			continue;
+		pack_copy(&p, key);
+		pack_copy(&p, value);
+	}
+	pack_end(&p);
+	unpack_free(&u);
+	buf_free(&plan->packed);
+	plan->packed = packed;
+	return 0;
+}
 
 /* The operations of backup policies. Only administrators may write a policy, because its retention deletes backups. */
 const struct kind_ops backup_policy_ops = {
@@ -10,4 +41,5 @@ const struct kind_ops backup_policy_ops = {
 	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BACKUP_POLICIES_MAX,
+	.validate = validate,
 };

@@ -191,7 +191,7 @@ function policyDocument(answers: Answers): Doc {
     kind: 'backup-policy', name, target: target ?? existing, vms: linesOf(vms), 'match-labels': label && { [key]: value.join('=') },
     ...time ? { schedule: `${days} at ${time}, ${zone}` } : { interval: '1h' },
     keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] }, ...include.length > 0 && { include }, freeze: freeze && true,
-    'hold-unusual': hold && true, drill: drill && { interval: '7d', console },
+    'hold-unusual': Boolean(hold), drill: drill && { interval: '7d', console },
   };
 }
 
