@@ -144,6 +144,7 @@ static int request(struct vsphere *v, const char *path, const struct buf *body, 
 	v->e = e;
 	v->rc = 0;
 	code = curl_easy_perform(v->curl);
+	v->sink_ctx = NULL;
 	buf_free(&url);
 	(void)curl_easy_getinfo(v->curl, CURLINFO_RESPONSE_CODE, &status);
 	if (v->rc < 0 || code == CURLE_OK)

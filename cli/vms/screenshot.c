@@ -45,7 +45,7 @@ static const uint8_t *take(struct capture *c, size_t n)
 		if (screen_receive(&c->screen, &c->in, c->e) == 0 && clock_boottime() > c->deadline)
 			(void)err_set(c->e, PROTO_E_TIMED_OUT, "timed out reading the screen");
 	}
-	if (c->e->code < 0)
+	if (c->e->code != 0)
 		return NULL;
 	c->used += n;
 	return c->in.data + c->used - n;

@@ -56,8 +56,8 @@ const char *fleet_revoked_reason(enum fleet_revoked_state state)
 		[FLEET_REVOKED_OFFLINE] = "gets it when it returns",
 		[FLEET_REVOKED_REFUSED] =
 			"has not given the hub the role admin: run `kedge login rm --user NAME` there",
-		[FLEET_REVOKED_OUTDATED] =
-			"is too old: upgrade it to Kedge " RELEASE_LOWEST ", or run `kedge login rm --user NAME` there",
+		[FLEET_REVOKED_OUTDATED] = ("is too old: upgrade it to Kedge " RELEASE_LOWEST
+					    ", or run `kedge login rm --user NAME` there"),
 		[FLEET_REVOKED_FAILED] = "has failed to apply it, and is asked again every minute",
 		[FLEET_REVOKED_REMOVED] = "left the fleet before it got it",
 	};

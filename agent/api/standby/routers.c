@@ -72,14 +72,16 @@ static void list_nics(struct api *api, struct routers *r)
 static const struct store_vm *vm_with(struct api *api, struct routers *r, uint64_t mac)
 {
 	const struct nic key = {.mac = mac}, *all, *end, *found;
+	size_t n;
 
 	if (r->stamp != store_list_stamp(api->store, STORE_SPECS))
 		list_nics(api, r);
 	if (r->nics.len == 0)
 		return NULL;
 	all = (const struct nic *)(const void *)r->nics.data;
-	end = all + r->nics.len / sizeof key;
-	found = bsearch(&key, all, (size_t)(end - all), sizeof key, compare_macs);
+	n = r->nics.len / sizeof key;
+	end = all + n;
+	found = bsearch(&key, all, n, sizeof key, compare_macs);
 	while (found && found > all && found[-1].mac == mac)
 		found--;
 	for (; found && found < end && found->mac == mac; found++) {

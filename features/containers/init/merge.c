@@ -40,7 +40,7 @@ static uint8_t block[65536];
 
 static const char *below(const char *path)
 {
-	return path + strlen(BUNDLE_TOP);
+	return path + strlen(BUNDLE_TOP); /* NOLINT(clang-analyzer-core.NullPointerArithm): every entry has a path */
 }
 
 static void check(const struct merge *m, bool is_good, const char *path)

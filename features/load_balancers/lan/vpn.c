@@ -238,6 +238,7 @@ void vpn_sweep(struct service *const *services, size_t n, node_id_t self)
 
 	for (const struct if_nameindex *i = all; i && i->if_index; i++) {
 		unsigned number, node;
+		/* NOLINTNEXTLINE(bugprone-unchecked-string-to-number-conversion): a name has at most 15 characters */
 		bool is_stray = sscanf(i->if_name, "kp%un%u", &number, &node) == 2 && node == self;
 
 		for (size_t k = 0; k < n; k++)

@@ -68,6 +68,7 @@ int delta_record_next(struct message_bin *rest, struct delta_record *ret)
 
 	if (rest->n == 0)
 		return 0;
+	CHECK(p != NULL);
 	if (rest->n < RECORD_BYTES || p[1] > 1)
 		return -EBADMSG;
 	*ret = (struct delta_record){.disk = p[0],
