@@ -115,6 +115,7 @@ void level_await_step(struct agent *agent)
 {
 	guests_step(agent->guests, agent->volumes);
 	self_turn(agent);
+	controllers_step(&agent->api);
 	bridge_serve(agent->core.bridge);
 	if (ctl_step(agent->ctl))
 		CHECK(uv_async_send(&agent->wake) == 0);

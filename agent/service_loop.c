@@ -47,11 +47,11 @@ static bool work_step(struct service *s)
 	struct api *api = &s->api;
 	bool has_more;
 
-	if (store_awaits_level(api->store))
-		return ctl_step(api->ctl);
 	disk_streams_step(api);
 	controllers_step(api);
 	has_more = ctl_step(api->ctl);
+	if (store_awaits_level(api->store))
+		return has_more;
 	FEATURES_WITH (step)
 		has_more |= (*f)->step(api);
 	standby_checks_step(api);

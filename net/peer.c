@@ -288,11 +288,12 @@ static void refuse(struct session *s, enum net_refusal why)
 		[NET_REFUSED_TWIN] = "another process is connected with the same certificate",
 		[NET_REFUSED_BACK] = "the peer was restored to an earlier state"};
 
-	if (why == NET_REFUSED_OUTDATED && s->tls.level < CLUSTER_LEVEL_LOWEST)
+	if (s->is_outdated && s->tls.level < CLUSTER_LEVEL_LOWEST)
 		session_refused(s, "the peer's release is too old; install " RELEASE_LOWEST " or newer there");
-	else if (words[why])
+	else if (why != NET_LATER && words[why])
 		session_refused(s, words[why]);
-	greet(s, why);
+	if (why != NET_LATER) /* from peer_refusal(): the peer is outdated, but is not told */
+		greet(s, why);
 	session_drain(s);
 }
 
@@ -303,7 +304,9 @@ void peer_session_open(struct session *s)
 	struct net_peer *p = s->peer ? s->peer : peer_find(net, s->identity.node);
 	enum net_refusal why = net->cb.peer_refusal(net->cb.ctx, s->identity.number, s->tls.level);
 
-	s->is_outdated = why == NET_REFUSED_OUTDATED;
+	s->is_outdated = why == NET_REFUSED_OUTDATED || why == NET_LATER;
+	if (!p && s->is_outdated) /* a node that has just joined knows no member yet */
+		p = peer_new(net, s->identity.node);
 	if (p)
 		p->level = s->tls.level;
 	if (p && s->is_outdated)

@@ -9,6 +9,11 @@
 #define TROUBLE_LOW_LEVEL \
 	"the cluster state has feature level %u, and is raised once a quorum runs release " RELEASE_LOWEST " or newer"
 
+#define OUTDATED_REMEDY "install the other nodes' release on this node, or stop and upgrade them too"
+
+/* Whether a member is running, but gets no link because of its release. */
+bool level_alerts_has_outdated(const struct api *api);
+
 /* Adds an alert if @node gets no link because of its release. Returns whether it did. */
 bool level_alerts_add_outdated(struct trouble_list *l, const struct store_node *node);
 

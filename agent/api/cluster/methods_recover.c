@@ -2,6 +2,7 @@
  * Recovery from a lost majority, as this node sees it: what it would cost, and the order to begin (M19). */
 #include "agent/api/cluster/members.h"
 #include "agent/api/feature.h"
+#include "agent/api/alerts/level_alerts.h"
 #include "agent/api/alerts/outdated.h"
 
 #include <stdio.h>
@@ -87,6 +88,10 @@ static int check(struct api *api, struct err *e)
 		return err_set(
 			e, PROTO_E_CONFLICT,
 			"recover: the cluster has a quorum; to remove a dead node, run `kedge node remove NODE`");
+	if (level_alerts_has_outdated(api))
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"recover: nodes with an older release are running, and may have a quorum; " OUTDATED_REMEDY);
 	if (!self_has_lost_quorum(self))
 		return err_set(e, PROTO_E_NOT_YET,
 			       "recover: this node has just started or had a leader; try again in a few seconds");

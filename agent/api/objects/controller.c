@@ -171,6 +171,8 @@ void controllers_step(struct api *api)
 	struct consensus_view raft;
 
 	api->controllers = all;
+	if (store_awaits_level(api->store))
+		return;
 	consensus_view(api->consensus, &raft);
 	if (all->term != (node_leads(api->node) ? raft.term : 0)) {
 		all->term = node_leads(api->node) ? raft.term : 0;

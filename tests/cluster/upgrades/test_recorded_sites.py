@@ -7,8 +7,12 @@ import glob
 import json
 import os
 import shutil
+import signal
+import socket
 import sqlite3
+import ssl
 import subprocess
+import threading
 import time
 import unittest
 
@@ -299,6 +303,30 @@ class Encrypted:
         self.assertEqual(recordings.checksum(path, 64 << 10), self.old["content"])
 
 
+@contextlib.contextmanager
+def old_peer(c, i):
+    """Stands in for node @i on a release of level 9, as far as the handshake. Yields what each connection has sent."""
+    context, received = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+    context.load_cert_chain(certs.path(c, i, "node.crt"), certs.path(c, i, "node.key"))
+    context.set_alpn_protocols(["kedge-peer/9"])
+
+    def serve():
+        with contextlib.suppress(OSError):  # the listener was shut down
+            while connection := listener.accept()[0]:
+                connection.settimeout(DEADLINE_S)
+                with contextlib.suppress(OSError), connection, context.wrap_socket(connection, True) as link:
+                    received.append(link.recv(1))
+
+    with socket.create_server((c.node(i).host, c.node(i).port)) as listener:
+        thread = threading.Thread(target=serve)
+        thread.start()
+        try:
+            yield received
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
+            thread.join()
+
+
 class Minority(Case):
     release = MINORITY
 
@@ -310,6 +338,15 @@ class Minority(Case):
         self.assertIn("is raised once a quorum runs", c.refusal(1, "vm", "start", "till", "--timeout", "12s").stderr)
         c.holds_for(lambda: not c.qemus("runs") and not c.qemus("till"), 3, "no guest runs")
         self.assertLess(c.status(1, stale=True)["level"], LOWEST)
+
+        c.signal(1, "kedged", signal.SIGTERM)
+        self.assertEqual(c.node(1).kedged.wait(DEADLINE_S), 0)
+        c.start(1)
+        with old_peer(c, 2) as received:
+            self.until(lambda: received and ("node-outdated", "n2") in {
+                (alert["code"], alert["object"]) for alert in c.status(1, stale=True)["alerts"]}, "n2 is named")
+            self.assertIn("nodes with an older release are running", c.refusal(1, "recover", "--yes").stderr)
+        self.assertEqual(set(received), {b""}, "n2 was told to upgrade, although its release may have the quorum")
 
         self.until(lambda: do(c, "recover", "--yes"), "the cluster is recovered")
         self.wait_raised()
