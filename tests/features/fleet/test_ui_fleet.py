@@ -81,7 +81,7 @@ class PreviousRelease(Case):
         b.navigate("Fleet", "Open site old")
         b.click("With the CLI", "[data-code=vm-not-running] summary")
         b.shows("kedge --site old vm show giant", ".remedy")
-        b.shows("Recent failovers", "main")
+        b.shows("Recent incidents", "main")
         b.click("Back to the hub")
 
 

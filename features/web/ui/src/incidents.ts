@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Incidents and availability on the overview and a VM's page. A cluster that does not record them yet shows its failovers instead.
+// Incidents and availability on the overview and a VM's page.
 import { Child, h } from './dom';
 import { age, availabilityText, capitalize, span } from './format';
-import { failovers, query, Query, read } from './query';
+import { query, Query, read } from './query';
 import { href } from './route';
-import { timeline } from './timeline';
 import { Doc, Vm } from './types';
 import { badge, card, empty, loaded, soft, time } from './widgets';
 
@@ -61,9 +60,6 @@ function incidentList(all: Incident[]): Child {
 /** The unplanned ones, of all VMs or of one. */
 export function recentIncidents(limit: number, vm?: string): Child {
   const result = incidents({ vm, limit: vm ? PER_VM : limit });
-  if (result.error && !result.data) {
-    return card('Recent failovers', h('a', { href: href('failovers') }, 'All failovers'), timeline(failovers(vm).data?.slice(0, 2) ?? []));
-  }
   return card('Recent incidents', h('a', { href: vm ? href('vms', vm, 'events') : href('incidents') }, 'All incidents'),
     loaded(result, data => incidentList(data.incidents.slice(0, limit))));
 }
@@ -75,9 +71,7 @@ export function incidentsCard(vm: string): Child {
 
 /** When the VM's unplanned incidents began. */
 export function incidentTimes(vm: string): string[] {
-  const { data, error } = incidents({ vm, limit: PER_VM });
-  if (data) return data.incidents.map(incident => incident.start);
-  return error ? (failovers(vm).data ?? []).map(failover => failover.time) : [];
+  return incidents({ vm, limit: PER_VM }).data?.incidents.map(incident => incident.start) ?? [];
 }
 
 export function uptimeFacts({ name, state }: Vm): [string, Child][] {
