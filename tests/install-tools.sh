@@ -13,7 +13,11 @@ if ! command -v micromamba >/dev/null; then
 	exit 1
 fi
 rm -rf "$tools"
-create() { micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$@"; }
+create() { # --quiet would hide the errors too
+	output=$(micromamba create --yes --override-channels --channel conda-forge --prefix "$@" 2>&1) && return
+	printf '%s\n' "$output" | tail -n 20 >&2
+	exit 1
+}
 # GCC links the libraries in its prefix, so those that CMake and Python bring, such as SQLite, must be elsewhere.
 create "$tools/gcc" gcc_impl_linux-64=16 gxx_impl_linux-64=16
 create "$tools/other" cmake=4.4 "python=$python"

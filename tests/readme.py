@@ -38,7 +38,7 @@ ENABLED = "find /etc/systemd/system /etc/rc2.d -type l -path '*.wants/*' -o -nam
 COMPILED = "stat -c %y build/release/kedge-guard"
 # A mirror of PyPI or conda-forge can have a private CA.
 HOST_CAS = "/etc/ssl/host.crt"
-TRUST = ["%s=%s" % (name, HOST_CAS) for name in ("SSL_CERT_FILE", "CONDA_SSL_VERIFY", "PIP_CERT")]
+TRUST = ["%s=%s" % (name, HOST_CAS) for name in ("SSL_CERT_FILE", "MAMBA_SSL_VERIFY", "PIP_CERT")]
 VERSIONS = "dpkg-query -W systemd libudev1"
 
 
