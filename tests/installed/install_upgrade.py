@@ -78,13 +78,15 @@ def older_data(lab: Lab, old: str, package: str) -> None:
     m.sh("systemctl --no-block start kedged")
     wait_for(serves, 60, "the previous release serves the older data")
     assert status(m)["level"] == site["level"]
-    state = "dpkg-query -s kedge; systemctl show --value -p MainPID " + SERVICES
+    state = "dpkg-query -s kedge | grep -v ^Status; sha256sum /usr/bin/kedge /usr/libexec/kedge/*"
     before = m.sh(state)
     shutil.copy(package, m.root + "/root/kedge.deb")
     said = m.sh("apt-get install -y --no-install-recommends ./kedge.deb 2>&1", check=False)
     for words in ("still has feature level %d" % site["level"], "either upgrade all nodes to", "or stop all VMs"):
         assert words in said, said
     assert m.sh(state) == before, "the refused package has changed something"
+    wait_for(serves, 60, "the previous release serves again")  # its postinst restarts it when dpkg aborts
+    assert status(m)["level"] == site["level"]
 
     m.sh("systemctl stop kedged.path kedged")
     install(m, package)

@@ -22,6 +22,7 @@ VPN = [{"kind": "network", "name": "back", "managed": True},
        {"kind": "vpn", "name": "sample", "network": "back", "secret": "sample",
         "peers": [{"name": "office", "public-key": "A" * 43 + "=", "endpoint": "127.0.0.1:9",
                    "subnets": ["198.18.0.0/24"]}]}]
+NEW_DEFAULTS = ("spec.hold-unusual is True, not False",)  # as in the upgrade notes
 
 
 def text_of(documents):
@@ -72,7 +73,8 @@ class PreviousRelease(test_previous_release.Upgrade):
 
     def replay(self, client, recorded, value):
         for path, old in recorded.items():
-            self.assertEqual(list(test_old_requests.differences(path, old, client.ok("GET", path))), [])
+            found = test_old_requests.differences(path, old, client.ok("GET", path))
+            self.assertEqual([each for each in found if not each.endswith(NEW_DEFAULTS)], [])
         client.ok("PUT", "/v1/secrets/rest", {"value": value})
         client.ok("DELETE", "/v1/secrets/rest")
 
