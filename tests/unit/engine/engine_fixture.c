@@ -65,7 +65,7 @@ void store_tell(struct host *h)
 	struct buf members = {0};
 	struct engine_row row = lab->row;
 
-	if (!h->link || !engine_link_is_connected(h->link) || row.version == 0)
+	if (!h->link || row.version == 0)
 		return;
 	for (size_t i = 0; i < lab->n_members; i++)
 		message_encode(&engine_member_type, &lab->members[i], &members);
