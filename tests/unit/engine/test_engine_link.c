@@ -248,7 +248,7 @@ static void a_kedged_that_is_gone_again_does_no_harm(void **state)
 	kedged_die(h);
 	assert_int_equal(kill(pid, SIGSTOP), 0);
 	kedged_begin(h);
-	UNTIL(h->lab, engine_link_is_connected(h->link));
+	UNTIL(h->lab, h->connected == 2);
 	kedged_die(h);
 	assert_int_equal(kill(pid, SIGCONT), 0);
 	assert_true(guest_writes(h, fd, 0, 'a'));
