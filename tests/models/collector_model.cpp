@@ -307,7 +307,7 @@ int main(int argc, char **argv)
 	State first;
 	size_t repacked = 0;
 
-	runs = argc > 1 ? std::atoi(argv[1]) : 0;
+	runs = argc > 1 ? (int)strtol(argv[1], nullptr, 10) : 0;
 	option = argc > 2 ? argv[2] : "";
 	if (argc > 3 || runs < 1 || runs >= NAMES || !switches.count(option))
 		return 2;
