@@ -78,7 +78,7 @@ static enum net_refusal peer_refusal_cb(void *ctx, uint32_t number, unsigned lev
 	if (level >= store_level_for_peers(agent->store))
 		return NET_WELCOME;
 	/* Until the level has risen, the older nodes may have the quorum. They must not be told to upgrade then. */
-	return store_awaits_level(agent->store) ? NET_LATER : NET_REFUSED_OUTDATED;
+	return store_awaits_level(agent->store) ? NET_OUTDATED_UNTOLD : NET_REFUSED_OUTDATED;
 }
 
 static void peer_refused_cb(void *ctx, node_id_t node, enum net_refusal why, const uint8_t *p, size_t n)

@@ -124,7 +124,8 @@ enum net_refusal {
 	NET_REFUSED_AGREED = 6,   /* no refusal but an answer: the copied folder may go on */
 	NET_REFUSED_VOUCHED = 7, /* the same for one that has gone back: nothing is lost that this node does not have */
 	NET_REFUSALS,
-	NET_LATER, /* never sent: net_peer_answer() follows */
+	NET_LATER,           /* never sent: net_peer_answer() follows */
+	NET_OUTDATED_UNTOLD, /* never sent: the peer's release is too old, and the link closes without an answer */
 };
 
 struct net_callbacks {

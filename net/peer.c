@@ -290,9 +290,9 @@ static void refuse(struct session *s, enum net_refusal why)
 
 	if (s->is_outdated && s->tls.level < CLUSTER_LEVEL_LOWEST)
 		session_refused(s, "the peer's release is too old; install " RELEASE_LOWEST " or newer there");
-	else if (why != NET_LATER && words[why])
+	else if (why != NET_OUTDATED_UNTOLD && words[why])
 		session_refused(s, words[why]);
-	if (why != NET_LATER) /* from peer_refusal(): the peer is outdated, but is not told */
+	if (why != NET_OUTDATED_UNTOLD)
 		greet(s, why);
 	session_drain(s);
 }
@@ -304,7 +304,7 @@ void peer_session_open(struct session *s)
 	struct net_peer *p = s->peer ? s->peer : peer_find(net, s->identity.node);
 	enum net_refusal why = net->cb.peer_refusal(net->cb.ctx, s->identity.number, s->tls.level);
 
-	s->is_outdated = why == NET_REFUSED_OUTDATED || why == NET_LATER;
+	s->is_outdated = why == NET_REFUSED_OUTDATED || why == NET_OUTDATED_UNTOLD;
 	if (!p && s->is_outdated) /* a node that has just joined knows no member yet */
 		p = peer_new(net, s->identity.node);
 	if (p)

@@ -30,7 +30,7 @@ struct config_watch {
 
 	/* Only the event loop uses these four fields. */
 	uint64_t revision;      /* the plan's revision at the last step */
-	usec_t next_level_read; /* for a plan without standbys; 0: at once */
+	usec_t next_level_read; /* for a plan without standbys; 0: now */
 	bool is_busy, is_requested;
 
 	struct recovery_plan_spec plan;
