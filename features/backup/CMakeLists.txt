@@ -25,6 +25,7 @@ kedge_library(backup SOURCES
   browse/session.c
   hardware.c
   job.c
+  keep.c
   liveness.c
   opened_point.c
   operation.c

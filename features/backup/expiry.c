@@ -2,7 +2,8 @@
  * Deletes the repositories of erased VM set members and of removed images, once a policy's keep-erased time has passed.
  *
  * A VM's name only makes its repository a candidate. The newest point must also show that the VM was a member of the
- * set. A repository with a named snapshot is never deleted. */
+ * set. A repository with a named snapshot is never deleted. Nor is one whose newest point was taken under a longer
+ * keep-erased that has not passed, or under none (B26). */
 #include "features/backup/internal.h"
 
 #include <errno.h>
@@ -80,13 +81,22 @@ static int check_erased_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Returns whether the candidate repository has no named snapshot and, with a @set, belongs to an erased member of that
- * set. */
+/* Returns whether the keep-erased under which the newest point of @list was taken has passed. */
+static bool has_served_its_time(const struct operation *list)
+{
+	uint64_t keep_sec = list->n_points ? list->points[list->n_points - 1].keep_erased_sec : 0;
+	usec_t now = clock_cluster();
+
+	return keep_sec && now >= list->row.attempted && (now - list->row.attempted) / USEC_PER_SEC >= keep_sec;
+}
+
+/* Returns whether the candidate repository has expired, has no named snapshot and, with a @set, belongs to an erased
+ * member of that set. */
 static bool is_disposable(struct task *t, const char *set)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
 	struct opened_point point;
-	bool disposable = point_open(t, &point) == 0 && operation_run(&list) == 0;
+	bool disposable = point_open(t, &point) == 0 && operation_run(&list) == 0 && has_served_its_time(&list);
 	const struct msgpack_object *labels = unpack_key(unpack_key(point.definition.root, "vm"), "labels");
 
 	for (size_t i = 0; i < list.n_points; i++)

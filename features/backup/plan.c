@@ -386,7 +386,7 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		rules.freeze |= policy->freeze;
 		add_drill(&rules.drill, &policy->drill);
 	}
-	if (keeps_all || rules.lacks_zone)
+	if (keeps_all)
 		rules.keep = (struct backup_keep){0};
 	return rules;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Maintains the repository of a task: claims its ownership, verifies and repairs it, and deletes points from it. A
  * collection is one run of kedge-backup that deletes points and frees their space. */
-#include "features/backup/internal.h"
+#include "features/backup/keep.h"
 
 #include "store/backups/verified.h"
 
@@ -224,44 +224,19 @@ static int spare_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Reads the retention rules into the struct repository_keep @arg. t->rules may be stale, because the backup before the
- * prune may have taken hours. */
-static int retention_cb(struct task *t, void *arg)
-{
-	const struct backup_plan *plan = &t->backups->plan;
-	struct backup_keep keep = backup_plan_rules(plan, backup_plan_duty(plan, &t->spec.source.key)).keep;
-
-	*(struct repository_keep *)arg = (struct repository_keep){.last = keep.last,
-								  .hourly = keep.hourly,
-								  .daily = keep.daily,
-								  .weekly = keep.weekly,
-								  .monthly = keep.monthly,
-								  .yearly = keep.yearly};
-	return 0;
-}
-
-/* Completes @request with what the retention keeps. @needed is the storage for request->needed. */
-static int add_retention(struct task *t, struct repository_request *request, struct buf *needed)
-{
-	const struct repository_keep *keep = &request->keep;
-	int rc = task_call(t, retention_cb, &request->keep);
-	bool expires = keep->last | keep->hourly | keep->daily | keep->weekly | keep->monthly | keep->yearly;
-
-	if (rc == 0 && expires && subject_kind(t->spec.source.key.uuid) == SUBJECT_CONFIGURATION)
-		configuration_find_needed(t, needed);
-	request->needed = (struct message_bin){needed->data, needed->len};
-	return rc;
-}
-
 /* Records the outcome of a prune in the repository's row. A prune that stops at damage counts as done: damage has its
  * own alert, and needs an administrator, not a retry. A reader's lock is an error only after LOCKED_GRACE. */
 static void note_retention(struct task *t, const struct operation *op, int rc)
 {
 	bool may_wait = op->result.outcome == REPOSITORY_LOCKED &&
 			backup_age(op->row.collected, op->row.attempted) < t->rules.prune_interval + LOCKED_GRACE;
+	char held[BACKUP_TEXT_BYTES_MAX];
 
+	keep_describe_held(op->result.held, held);
+	if (rc == 0 && !op->result.more && held[0])
+		task_warn(t, "%s; `kedge backup prune --shorten` lists and deletes them", held);
 	if (rc == 0 ? !op->result.more : op->result.outcome == REPOSITORY_DAMAGED)
-		repository_note(t, BACKUP_COLLECTED, "");
+		repository_note(t, BACKUP_COLLECTED, held);
 	else if (rc < 0 && !may_wait && !t->control.cancel)
 		repository_note(t, BACKUP_COLLECT_FAILED, t->error.text);
 }
@@ -276,11 +251,13 @@ static int collect_once(struct task *t, const char *point, struct repository_res
 			       .shows_progress = true};
 	struct buf needed = {0};
 	int rc = repository_claim(t);
+	bool is_refused; /* an outdated confirmation is no failure of the repository */
 
 	CHECK(rc < 0 || t->gen > 0); /* B9: only the owner deletes */
 	text_fit(op.request.point, sizeof op.request.point, point);
 	if (rc == 0 && !point[0])
-		rc = add_retention(t, &op.request, &needed);
+		rc = keep_complete_prune(t, &op.request, &needed);
+	is_refused = op.request.shortens && rc == -EINVAL;
 	if (rc == 0)
 		rc = task_call(t, spare_cb, &op.request);
 	if (rc == 0)
@@ -289,7 +266,7 @@ static int collect_once(struct task *t, const char *point, struct repository_res
 	buf_free(&needed);
 	repository_note_damage(t, &op);
 	*ret = op.result;
-	if (!point[0])
+	if (!point[0] && !is_refused)
 		note_retention(t, &op, rc);
 	return rc;
 }
@@ -389,14 +366,30 @@ int repository_forget(struct task *t)
 
 /* ---- dry runs ---- */
 
-static void pack_loss(const char *kind, const char *name, const char *text, struct pack *p)
+static void pack_effect(const char *effect, const char *kind, const char *name, const char *text, struct pack *p)
 {
 	pack_map(p);
-	pack_kv_str(p, "effect", "erase");
+	pack_kv_str(p, "effect", effect);
 	pack_kv_str(p, "kind", kind);
 	pack_kv_str(p, "name", name);
 	pack_kv_str(p, "text", text);
 	pack_end(p);
+}
+
+/* Packs a warning if the dry run @op shortens the retention, or if it leaves points to an earlier one. */
+static void pack_retention(const struct operation *op, struct pack *p)
+{
+	const struct backup_job *spec = &op->task->spec;
+	char held[BACKUP_TEXT_BYTES_MAX], text[2 * BACKUP_TEXT_BYTES_MAX];
+
+	keep_describe_held(op->result.held, held);
+	if (spec->retention[0])
+		(void)snprintf(text, sizeof text, "gets the retention %s for all its points on %s", spec->retention,
+			       spec->source.key.target);
+	else
+		(void)snprintf(text, sizeof text, "keeps more than its policies select: %s", held);
+	if (spec->retention[0] || held[0])
+		pack_effect("warning", "backup", spec->source.vm, text, p);
 }
 
 /* Packs the answer of a dry run: one effect for each point that @op would delete. */
@@ -407,8 +400,11 @@ static void pack_losses(const struct operation *op, struct pack *p)
 
 	pack_map(p);
 	pack_kv_bool(p, "dry_run", true);
+	if (op->task->spec.retention[0])
+		pack_kv_str(p, "retention", op->task->spec.retention);
 	pack_key(p, "effects");
 	pack_array(p);
+	pack_retention(op, p);
 	for (size_t i = 0; i < op->n_points && i < DRY_RUN_POINTS_MAX; i++) {
 		const struct repository_point *point = &op->points[i];
 		bool is_snapshot = name_is_valid(point->name);
@@ -416,12 +412,13 @@ static void pack_losses(const struct operation *op, struct pack *p)
 		clock_format(point->time, time, sizeof time);
 		(void)snprintf(text, sizeof text, "of %s, taken at %s, is erased from %s", source->vm, time,
 			       source->key.target);
-		pack_loss(is_snapshot ? "snapshot" : "point", is_snapshot ? point->name : point->id, text, p);
+		pack_effect("erase", is_snapshot ? "snapshot" : "point", is_snapshot ? point->name : point->id, text,
+			    p);
 	}
 	if (op->result.forgotten > op->n_points) {
 		(void)snprintf(text, sizeof text, "forgets %zu points that are missing or unreadable on %s",
 			       op->result.forgotten - op->n_points, source->key.target);
-		pack_loss("backup", source->vm, text, p);
+		pack_effect("erase", "backup", source->vm, text, p);
 	}
 	pack_end(p);
 	if (op->n_points > DRY_RUN_POINTS_MAX)
@@ -435,7 +432,7 @@ void repository_dry_run(struct task *t)
 	struct operation op = {
 		.task = t, .request = {.operation = REPOSITORY_COLLECT_DRY_RUN, .accept_loss = t->spec.accept_loss}};
 	struct buf needed = {0};
-	int rc = t->spec.point[0] ? check_forget(t) : add_retention(t, &op.request, &needed);
+	int rc = t->spec.point[0] ? check_forget(t) : keep_complete_prune(t, &op.request, &needed);
 
 	text_fit(op.request.point, sizeof op.request.point, t->spec.point);
 	if (rc >= 0)

@@ -18,9 +18,10 @@
 #define BACKUP_JOB_EXPORT  BACKUP_JOB_PREFIX "-export"
 #define BACKUP_JOB_REBUILD BACKUP_JOB_PREFIX "-rebuild"
 
-#define BACKUP_LATEST     "latest"
-#define BACKUP_NO_NETWORK "none"
-#define BACKUP_PATH_BYTES (2 * UUID_BYTES + NAME_BYTES_MAX)
+#define BACKUP_LATEST          "latest"
+#define BACKUP_NO_NETWORK      "none"
+#define BACKUP_RETENTION_BYTES BACKUP_CONSOLE_BYTES_MAX
+#define BACKUP_PATH_BYTES      (2 * UUID_BYTES + NAME_BYTES_MAX)
 
 /* Identifies a repository, which another cluster may have written. Its path on the target is CLUSTER/VM.UUID. */
 struct backup_source {
@@ -47,9 +48,13 @@ struct backup_job {
 	char name[NAME_BYTES_MAX];    /* the snapshot to take, the copy to create, or a rebuild's point time */
 	char network[NAME_BYTES_MAX]; /* if set, replaces the network of every restored NIC */
 	bool freeze, accept_loss;
-	bool is_restricted; /* not an admin's job: it deletes only snapshots, and restores no trunk or any-mac */
+	bool is_restricted; /* not an admin's job: it expires or deletes no backup, restores no trunk or any-mac */
 	uint32_t node;      /* the node on which an export job runs */
-	char console[BACKUP_CONSOLE_BYTES_MAX];
+	union {
+		char console[BACKUP_CONSOLE_BYTES_MAX]; /* the text that a drill waits for */
+		char retention[BACKUP_RETENTION_BYTES]; /* what a prune shortens all points' retention to; "": nothing
+							 */
+	};
 	uint64_t boot_timeout;
 	uint32_t site_action; /* enum site_action; source.vm then names a recovery plan, and @point selects points */
 	bool no_start;

@@ -4,6 +4,7 @@
  * VM's definition, to kedge-backup. For a built-in snapshot, reflink copies (shadows) can replace the views. */
 #include "features/snapshots/builtin.h"
 #include "features/second_site/deltas.h"
+#include "features/backup/keep.h"
 #include "features/backup/skipped_mounts.h"
 
 #include <errno.h>
@@ -385,6 +386,8 @@ static int send_point(struct operation *op, struct capture *c, const char *name)
 	text_fit(start.vm, sizeof start.vm, t->spec.source.vm);
 	text_fit(start.name, sizeof start.name, name);
 	text_fit(start.note, sizeof start.note, t->job.id);
+	if (rc == 0)
+		rc = keep_describe_point(t, &start);
 	if (rc == 0 && c->image[0])
 		rc = send_image(op, c->image);
 	if (rc == 0)

@@ -276,6 +276,7 @@ static const struct result_key backup[] = {
 	{"pruned", "time|null", NULL},
 	{"prune_failures", "integer", NULL},
 	{"prune_error", "string|null", NULL},
+	{"earlier_retention?", "string|null", "how many points stay although the policies no longer keep them"},
 	{"drill", "Drill|null", "the last one that passed"},
 	{"skipped_disks?", "string[]", NULL},
 	{0},

@@ -334,7 +334,7 @@ static void note(struct store *s, const struct command_backup_note *c, struct st
 	case BACKUP_COLLECTED:
 		row->collected = s->wall;
 		row->prune_failures = 0;
-		row->prune_error[0] = '\0';
+		text_fit(row->prune_error, sizeof row->prune_error, s->level >= FEATURE_POINT_RETENTION ? c->text : "");
 		break;
 	case BACKUP_COLLECT_FAILED:
 		row->prune_failures++;

@@ -31,13 +31,16 @@ OUTCOMES = "ok retry invalid denied full locked deposed wrong-key not-found dama
 DIRECTORY, S3, AZURE, NFS, SMB = 1, 2, 3, 5, 6
 ZEROES, ANYTHING, PREVIOUS = 0, 1, 2
 POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False,
-             freeze_failed=False, has_shadows=False, lost_bytes=0, utc_offset="", skipped=0, skipped_names="")
+             freeze_failed=False, has_shadows=False, lost_bytes=0, utc_offset="", skipped=0, skipped_names="",
+             last=1,  # the shortest retention, so that the request of a collection alone decides
+             hourly=0, daily=0, weekly=0, monthly=0, yearly=0, keep_erased_sec=0, is_extra=False, inherits_keep=False)
 MESSAGES = {
     "request": dict(operation=0, cache="", generation=0, revision=0, state=b"", point="", previous="", spare="", last=0,
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,
                     bytes_per_sec=0, quota_bytes=0, repack_bytes=0, patience_sec=0, wants_shadows=False, held_before=0,
                     wants_digests=False, reads_changes=False, deltas_before=0, shares_link=False, reader="",
-                    first_slice=0, lists_clusters=False, wants_lookup=False),
+                    first_slice=0, lists_clusters=False, wants_lookup=False, needed=b"", shortens=False,
+                    reads_new=False),
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
                      no_proxy=""),
     "ready": dict(has_base=False, is_unprotected=False, takes_shadows=False),
@@ -53,7 +56,7 @@ MESSAGES = {
     "answer": dict(committed=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
                    is_untouched=False, lost_bytes=0, has_damage=False, slices=0, total_bytes=0, free_bytes=0,
-                   recycle_bin="", is_bin_unproven=False, lookup_error=""),
+                   recycle_bin="", is_bin_unproven=False, lookup_error="", held=0),
 }
 
 

@@ -88,9 +88,10 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_BACKUP_ORPHANED] = {
 		.code = "backup-orphaned", .severity = ALERT_WARNING,
-		.cause = "A VM set has erased members that were backed up. No policy has `keep-erased`, or it does not apply.",
-		.remedy = "if their data is no longer needed, set keep-erased in the backup policy, "
-			  "or run `kedge backup rm VM`",
+		.cause = "A VM set has erased members that were backed up. No policy has `keep-erased`, it does not apply, "
+			 "or it was longer or unset at their last backup.",
+		.remedy = "if their data is no longer needed, run `kedge backup rm VM`; for future members, "
+			  "set keep-erased in the backup policy",
 		.resolved = "no longer has backups of erased members",
 		.object_kind = "vm-set",
 	},
@@ -100,6 +101,15 @@ const struct alert_type backup_alerts[] = {
 			 "A restore or export that delays it counts only after a day.",
 		.remedy = "correct the cause, then check with `kedge backup prune NAME`",
 		.resolved = "has its backups pruned again",
+		.object_kind = "vm",
+	},
+	[ALERT_BACKUP_RETENTION_SHORTENED] = {
+		.code = "backup-retention-shortened", .severity = ALERT_WARNING,
+		.cause = "The VM's policies keep less than before, as after the loss of a label. Its earlier points "
+			 "[keep their retention](../guides/backups.md#shortening-the-retention), but new ones expire sooner. "
+			 "Points that record no retention stay too. Each prune updates the alert.",
+		.remedy = "undo the change, or confirm it with `kedge backup prune NAME --shorten`",
+		.resolved = "no longer has points under an earlier retention",
 		.object_kind = "vm",
 	},
 	[ALERT_BACKUP_THAW_FAILING] = {

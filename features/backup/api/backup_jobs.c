@@ -31,12 +31,6 @@ const struct param params_backup_run[] = {
 
 const struct param params_backup_verify[] = {VM_PARAMS, {0}};
 
-const struct param params_backup_prune[] = {
-	VM_PARAMS,
-	{"accept_data_loss", PARAM_BOOLEAN, .help = "also forget points that are missing or damaged"},
-	{0},
-};
-
 const struct param params_backup_drill[] = {
 	VM_PARAMS,
 	{"console", PARAM_STRING, .help = "text that the guest must print; the default is that of the VM's policy"},
@@ -357,6 +351,7 @@ static int plan_run(struct api *api, const struct msgpack_object *params, struct
 			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
 	if (read_subject(api, params, ret, e) < 0)
 		return e->code;
+	ret->is_restricted = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
 	if (ret->name[0] && !target[0])
 		text_fit(target, sizeof ret->source.key.target, BUILTIN_TARGET);
 	if (!ret->name[0] && store_target_is_builtin(target))
@@ -381,11 +376,6 @@ int backup_plan_maintenance(struct api *api, const struct msgpack_object *params
 int method_backup_verify(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	return backup_create_job(api, params, BACKUP_JOB_VERIFY, backup_plan_maintenance, c, e);
-}
-
-int method_backup_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
-{
-	return backup_create_job(api, params, BACKUP_JOB_PRUNE, backup_plan_maintenance, c, e);
 }
 
 int method_backup_drill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

@@ -17,6 +17,7 @@
 #include "store/vms/condition.h"
 #include "store/volumes/fetch.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -162,6 +163,13 @@ static uint32_t current_failures(struct api *api, const struct store_repository 
 		       : 0;
 }
 
+/* Returns the last prune's message about points that only an earlier retention holds, or NULL. A prune that succeeds
+ * leaves it in the place of the error. */
+static const char *earlier_retention(const struct store_repository *row)
+{
+	return row->prune_failures == 0 && row->prune_error[0] ? row->prune_error : NULL;
+}
+
 /* Packs the entry of backup.list for the repository @row, unless it is outside the caller's projects. */
 static void pack_row(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
 		     struct pack *p)
@@ -207,7 +215,8 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_time(p, "verified_since", store_verified_since(api->store, row, clock_cluster()));
 	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
 	pack_kv_u64(p, "prune_failures", row->prune_failures);
-	pack_kv_str(p, "prune_error", row->prune_error[0] ? row->prune_error : NULL);
+	pack_kv_str(p, "prune_error", row->prune_failures ? row->prune_error : NULL);
+	pack_kv_str(p, "earlier_retention", duty ? earlier_retention(row) : NULL);
 	pack_drill(&row->drill, &rules, p);
 	skipped_find_in(api->store, api->node, row, &skipped);
 	skipped_pack(&skipped, p);
@@ -326,6 +335,27 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 	}
 }
 
+/* Adds an alert for each scheduled subject with points that only an earlier retention holds. */
+static void find_shortened(struct trouble_list *l, const struct backup_plan *plan)
+{
+	size_t first = l->n;
+
+	for (size_t i = 0; i < plan->n_rows; i++) {
+		const struct store_repository *row = &plan->rows[i];
+		struct trouble *alert;
+
+		if (!earlier_retention(row) || !backup_plan_duty(plan, &row->key))
+			continue;
+		alert = trouble_add(l, &backup_alerts[ALERT_BACKUP_RETENTION_SHORTENED], row->vm,
+				    "%s%s on target %s: %s", subject_noun(row->vm), row->vm, row->key.target,
+				    earlier_retention(row));
+		(void)snprintf(alert->remedy, sizeof alert->remedy,
+			       "undo the change, or confirm it with `kedge backup prune %s --target %s --shorten`",
+			       row->vm, row->key.target);
+		backup_set_alert_owner(l, first, &row->key);
+	}
+}
+
 /* Adds an alert for each subject whose older backups are on hold, because a backup looked like ransomware. */
 static void find_unusual(struct trouble_list *l)
 {
@@ -373,6 +403,7 @@ void backups_find_alerts(struct trouble_list *l)
 	find_unusual(l);
 	find_overdue(l, plan);
 	find_unpruned(l, plan);
+	find_shortened(l, plan);
 	backup_health_find_alerts(l);
 	first = l->n;
 	for (size_t i = 0; i < plan->n_rows; i++) {

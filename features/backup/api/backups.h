@@ -55,6 +55,10 @@ int method_backup_clone(struct api *api, const struct msgpack_object *params, st
 /* Checks that the restore point of a rollback fits its VM. Runs on the node that received the request, before the
  * leader handles it. The leader decides alone if the request is repeated, or invalid by this node's state. */
 void method_backup_check_rollback(struct api *api, struct request *r);
+/* Does what method_backup_prune() does, but needs no confirmation. Only a dry run may call it. */
+int backup_try_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* Fills in the spec of a prune, without its confirmation. */
+int backup_plan_prune(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
 /* Handles the dry run of backup.prune: answers with the restore points that the prune would delete. */
 void method_backup_prune_dry_run(struct api *api, struct request *r);
 /* Handles the dry run of backup.forget: answers with the restore point that would be deleted. */

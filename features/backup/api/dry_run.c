@@ -34,7 +34,7 @@ static void answer_dry_run(struct api *api, struct request *r, method_change cre
 
 void method_backup_prune_dry_run(struct api *api, struct request *r)
 {
-	answer_dry_run(api, r, method_backup_prune, backup_plan_maintenance);
+	answer_dry_run(api, r, backup_try_prune, backup_plan_prune);
 }
 
 void method_backup_forget_dry_run(struct api *api, struct request *r)

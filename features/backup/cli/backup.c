@@ -2,6 +2,7 @@
  * The commands that start a backup job and follow it. */
 #include "features/backup/cli/backup.h"
 
+#include "cli/objects/apply_outcome.h"
 #include "cli/objects/dry_run.h"
 #include "cli/client/follow.h"
 #include "cli/objects/job.h"
@@ -109,10 +110,36 @@ int command_backup_verify(const struct args *args, struct err *e)
 	return run_job(args, "backup.verify", ARGS(VM_ARGS(args)), args->words[0], "all points are intact", e);
 }
 
+#define PRUNE_ARGS(args) VM_ARGS(args), ARG_BOOL("accept_data_loss", (args)->accept_data_loss)
+
+/* Shows the points that the present retention would delete, and confirms that retention if the user agrees. */
+static int shorten_retention(const struct args *args, struct err *e)
+{
+	struct rpc_answer plan = {0};
+	char retention[CELL_BYTES];
+	int rc = ask_call(args, ASK_DRY_RUN, "backup.prune", ARGS(PRUNE_ARGS(args), ARG_BOOL("shorten", true)), &plan,
+			  e);
+
+	if (rc == 0 && args->dry_run)
+		rc = dry_run_report(args, plan.result, e);
+	if (rc == 0 && !args->json)
+		print_plan(plan.result, true);
+	if (rc == 0)
+		rc = confirm_on_terminal(args, args->words[0], e);
+	(void)text_of(plan.result, "retention", retention, sizeof retention);
+	rpc_free(&plan);
+	if (rc < 0)
+		return rc;
+	return run_job(args, "backup.prune",
+		       ARGS(PRUNE_ARGS(args), ARG_BOOL("shorten", true), ARG_STR("retention", retention)),
+		       args->words[0], "retention shortened, and backups pruned", e);
+}
+
 int command_backup_prune(const struct args *args, struct err *e)
 {
-	return run_job(args, "backup.prune", ARGS(VM_ARGS(args), ARG_BOOL("accept_data_loss", args->accept_data_loss)),
-		       args->words[0], "backups pruned", e);
+	if (option_flag(args, "--shorten"))
+		return shorten_retention(args, e);
+	return run_job(args, "backup.prune", ARGS(PRUNE_ARGS(args)), args->words[0], "backups pruned", e);
 }
 
 int command_backup_drill(const struct args *args, struct err *e)

@@ -101,6 +101,8 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "overdue");
 	else if (*text_of(row, "prune_error", text, sizeof text))
 		table_cell(t, "not pruned: %s", text);
+	else if (*text_of(row, "earlier_retention", text, sizeof text))
+		table_cell(t, "shortened: %s", text);
 	else if (strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) == 0)
 		table_cell(t, "snapshots");
 	else

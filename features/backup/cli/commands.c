@@ -90,11 +90,14 @@ static const struct command backup_commands[] = {
 	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
 	{"backup verify", "VM [--target NAME] [--detach]", "read and check all backups of a VM", "",
 	 "--target --detach", 1, command_backup_verify},
-	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach] [--dry-run]",
+	{"backup prune", "VM [--target NAME] [--shorten] [--accept-data-loss] [--yes] [--detach] [--dry-run]",
 	 "apply the retention to a VM's backups now",
 	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
-	 "damaged; --accept-data-loss forgets those points.",
-	 "--target --accept-data-loss --detach --dry-run", 1 | PREVIEWS, command_backup_prune},
+	 "damaged; --accept-data-loss forgets those points.\n"
+	 "\n"
+	 "A point keeps the longest retention that it has been under. --shorten gives all points the\n"
+	 "present one instead: it lists those that this deletes, and asks for confirmation.",
+	 "--target --shorten --accept-data-loss --yes --detach --dry-run", 1 | PREVIEWS, command_backup_prune},
 	{"backup release", "VM|REPOSITORY [--target NAME] [--expected] [--yes] [--dry-run]",
 	 "let old backups expire again after a ransomware alert",
 	 "After the alert backup-unusual, the earlier points are on hold. This ends the hold and the alert.\n"
@@ -185,6 +188,7 @@ static const struct cli_group cli_groups[] = {
 static const struct cli_option cli_options[] = {
 	{.name = "--from", .has_value = true, .before = "--image"},
 	{.name = "--expected"},
+	{.name = "--shorten"},
 	{.name = "--unplanned"},
 	{.name = "--skip-sync"},
 	{.name = "--adopt", .has_value = true},

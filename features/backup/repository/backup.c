@@ -534,10 +534,13 @@ static int load_base(struct backup *b, struct err *e)
 /* Initializes @ret from the `start` message. Fails before the upload if its snapshot file could not be encoded. */
 static int init_point(const struct backup *b, struct point *ret, struct err *e)
 {
+	const struct point *previous = points_find(b->r, "", NULL);
 	struct buf json = {0};
 	int rc;
 
 	*ret = (struct point){.info = b->inputs.start};
+	if (ret->info.inherits_keep && previous)
+		ret->info.keep = previous->info.keep;
 	ret->info.number = b->r->state.next;
 	ret->info.bytes = 0;
 	rc = point_print(ret, &json);

@@ -119,6 +119,28 @@ static bool is_needed(const struct repository_request *request, uint64_t number)
 	return false;
 }
 
+/* Makes the request's retention that of all present points. The state commits that together with the deletions. */
+static void shorten(struct repository *r)
+{
+	r->state.shortened_before = r->state.next;
+	r->state.shortened = r->request.keep;
+	points_apply_shortened(r);
+}
+
+/* Adds the points that an earlier retention holds to @keeps, and counts them in the result (B26). */
+static void hold_earlier(struct repository *r, bool *keeps)
+{
+	size_t n = COUNT(struct point, &r->points);
+	bool *earlier = xcalloc(n + 1, sizeof *earlier);
+
+	retention_add_earlier(ITEMS(struct point, &r->points), n, &r->request.keep, earlier);
+	for (size_t i = 0; i < n; i++) {
+		r->result.held += earlier[i] && !keeps[i];
+		keeps[i] |= earlier[i];
+	}
+	free(earlier);
+}
+
 /* Drops the requested point and the expired points, and marks the blobs of the rest. With `accept_loss`, drops damaged
  * points instead of expired points, because retention must count only points that stay. */
 static int choose_points(struct collection *c, struct err *e)
@@ -131,11 +153,14 @@ static int choose_points(struct collection *c, struct err *e)
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
 		keeps[i] = strcmp(r->request.point, points[i].info.id) != 0;
 	forget(c, keeps);
+	if (r->request.shortens && repository_keep_expires(&r->request.keep))
+		shorten(r);
 	retention_select(points, COUNT(struct point, &r->points), &r->request.keep, keeps);
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
 		keeps[i] |= r->request.accept_loss || points[i].info.number < r->request.held_before ||
 			    strstr(r->request.spare, points[i].info.id) ||
 			    is_needed(&r->request, points[i].info.number);
+	hold_earlier(r, keeps);
 	do
 		rc = mark_points(c, keeps, e);
 	while (rc > 0);

@@ -314,6 +314,22 @@ void tree_free(struct buf *tree)
 	buf_free(tree);
 }
 
+/* Appends the tags of the retention of the point @info to @tags. Returns 0 on success. */
+static int print_retention(const struct repository_point *info, json_t *tags)
+{
+	int rc = 0;
+
+	for (size_t i = 0; i < REPOSITORY_KEEP_RULES; i++)
+		if (info->keep.counts[i])
+			rc |= json_array_append_new(
+				tags, json_sprintf("keep-%s=%" PRIu32, repository_keep_names[i], info->keep.counts[i]));
+	if (info->keep_erased_sec)
+		rc |= json_array_append_new(tags, json_sprintf("keep-erased=%" PRIu64, info->keep_erased_sec));
+	if (info->is_extra)
+		rc |= json_array_append_new(tags, json_string("extra"));
+	return rc;
+}
+
 /* Kedge's own fields are stored as tags, because `restic tag` and `restic copy` drop unknown JSON fields. */
 int point_print(const struct point *p, struct buf *ret)
 {
@@ -323,7 +339,7 @@ int point_print(const struct point *p, struct buf *ret)
 				 json_sprintf("added=%" PRIu64, info->added_bytes));
 	char date[32] = "";
 	json_t *json;
-	int rc = 0;
+	int rc = print_retention(info, tags);
 
 	if (info->name[0])
 		rc |= json_array_append_new(tags, json_sprintf("name=%s", info->name));
@@ -380,6 +396,18 @@ static bool has_tag(const json_t *tags, const char *name)
 	return false;
 }
 
+static void parse_retention(const json_t *tags, struct repository_point *ret)
+{
+	char prefix[32];
+
+	for (size_t i = 0; i < REPOSITORY_KEEP_RULES; i++) {
+		(void)snprintf(prefix, sizeof prefix, "keep-%s=", repository_keep_names[i]);
+		ret->keep.counts[i] = (uint32_t)strtoul(tag_value(tags, prefix), NULL, 10);
+	}
+	ret->keep_erased_sec = strtoull(tag_value(tags, "keep-erased="), NULL, 10);
+	ret->is_extra = has_tag(tags, "extra");
+}
+
 int point_parse(json_t *json, struct point *ret)
 {
 	const json_t *tags = json_object_get(json, "tags");
@@ -397,6 +425,7 @@ int point_parse(json_t *json, struct point *ret)
 	info->lost_bytes = strtoull(tag_value(tags, "lost="), NULL, 10);
 	info->skipped.set = (uint32_t)strtoul(tag_value(tags, "skipped="), NULL, 10);
 	(void)snprintf(info->skipped.names, sizeof info->skipped.names, "%s", tag_value(tags, "skipped-disks="));
+	parse_retention(tags, info);
 	info->has_shadows = has_tag(tags, "shadows");
 	info->frozen = has_tag(tags, "frozen");
 	info->freeze_failed = has_tag(tags, "freeze-failed");

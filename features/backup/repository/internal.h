@@ -32,6 +32,9 @@ struct state {
 	bool is_destroyed;
 	/* Points up to this number were adopted from the target's listing, which may have been incomplete. */
 	uint64_t adopted;
+	/* An admin has replaced the retention of the points below this number by @shortened (B26). */
+	uint64_t shortened_before;
+	struct repository_keep shortened;
 };
 
 /* This process's lock file in the repository (B11). */
@@ -129,6 +132,8 @@ void lock_release_cb(void *repository);
 /* Loads the snapshot files into r->points, without those of pruned points. If the target has newer points than the
  * state, the state adopts the target's points. */
 [[nodiscard]] int points_load(struct repository *r, struct err *e);
+/* Gives the points in r->points the retention that an admin has confirmed for them, if there is one. */
+void points_apply_shortened(struct repository *r);
 /* Returns the restore point @id, or the newest point if @id is empty. Returns NULL, with -ENOENT in @e, if there is no
  * such point. */
 const struct point *points_find(const struct repository *r, const char *id, struct err *e);
@@ -140,6 +145,8 @@ const struct point *points_find(const struct repository *r, const char *id, stru
 
 /* Sets @ret[i] to whether the policy @keep retains @points[i]. The @n points are sorted by number. */
 void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
+/* Sets @ret[i] if a retention that was longer than @keep retains @points[i] (B26). Clears no element. */
+void retention_add_earlier(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
 
 /* ---- index.c ---- */
 

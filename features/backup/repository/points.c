@@ -128,7 +128,17 @@ int points_load(struct repository *r, struct err *e)
 		r->has_adopted = true;
 	}
 	hide_forgotten(r);
+	points_apply_shortened(r);
 	return 0;
+}
+
+void points_apply_shortened(struct repository *r)
+{
+	struct point *points = ITEMS(struct point, &r->points);
+
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		if (points[i].info.number < r->state.shortened_before)
+			points[i].info.keep = r->state.shortened;
 }
 
 const struct point *points_find(const struct repository *r, const char *id, struct err *e)

@@ -17,7 +17,7 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
      F(U32, patience_sec), F(BOOL, wants_shadows), F(U64, held_before), F(BOOL, wants_digests), F(BOOL, reads_changes),
      F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader), F(U32, first_slice), F(BOOL, lists_clusters),
-     F(BOOL, wants_lookup), F(BIN, needed));
+     F(BOOL, wants_lookup), F(BIN, needed), F(BOOL, shortens), F(BOOL, reads_new));
 #undef T
 
 #define T struct repository_location
@@ -44,10 +44,12 @@ TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
 #undef T
 
 #define T struct repository_point
-#define POINT_FIELDS                                                                                                \
-	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen),          \
-		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows), \
-		F(U64, lost_bytes), F(STR, utc_offset), F(U32, skipped.set), F(STR, skipped.names)
+#define POINT_FIELDS                                                                                                   \
+	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen),             \
+		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows),    \
+		F(U64, lost_bytes), F(STR, utc_offset), F(U32, skipped.set), F(STR, skipped.names), F(U32, keep.last), \
+		F(U32, keep.hourly), F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly),                    \
+		F(U32, keep.yearly), F(U64, keep_erased_sec), F(BOOL, is_extra), F(BOOL, inherits_keep)
 TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T
@@ -80,8 +82,20 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
      F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched), F(U64, lost_bytes),
      F(BOOL, has_damage), F(U32, slices), F(U64, space.total_bytes), F(U64, space.free_bytes),
-     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error));
+     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error), F(U32, held));
 #undef T
+
+const char *const repository_keep_names[REPOSITORY_KEEP_RULES] = {"last",   "hourly",  "daily",
+								  "weekly", "monthly", "yearly"};
+
+bool repository_keep_expires(const struct repository_keep *keep)
+{
+	bool expires = keep->within_sec > 0;
+
+	for (size_t i = 0; i < REPOSITORY_KEEP_RULES; i++)
+		expires |= keep->counts[i] > 0;
+	return expires;
+}
 
 bool repository_is_cluster(const char *name)
 {

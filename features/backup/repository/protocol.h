@@ -34,6 +34,7 @@
 #define REPOSITORY_DISKS_MAX          16
 #define REPOSITORY_COPIES_MAX         4
 #define REPOSITORY_FILES_MAX          16
+#define REPOSITORY_KEEP_RULES         6
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
 #define REPOSITORY_PASSWORD_BYTES_MIN 32 /* a password must be random, because the key derivation is cheap */
 /* The directory in each copy that holds reflinked disk snapshots (B18). */
@@ -88,7 +89,12 @@ enum repository_operation {
  * hours, days and so on, in local time. If all fields are 0, every point is kept. Named points and the newest point are
  * always kept. */
 struct repository_keep {
-	uint32_t last, hourly, daily, weekly, monthly, yearly;
+	union {
+		struct {
+			uint32_t last, hourly, daily, weekly, monthly, yearly;
+		};
+		uint32_t counts[REPOSITORY_KEEP_RULES];
+	};
 	uint64_t within_sec; /* keeps all points up to this many seconds older than the third newest point */
 };
 
@@ -143,6 +149,8 @@ struct repository_request {
 	bool wants_lookup;    /* use lookup files (B24): write and verify them, or read them instead of the index */
 	struct message_bin
 		needed; /* COLLECT: an array of struct repository_range, whose points `keep` does not expire */
+	bool shortens;  /* COLLECT: `keep` replaces the retention of all present points, for good (B26) */
+	bool reads_new; /* MIRROR: the check of `read_percent` skips the copies that are not new (B25) */
 };
 
 enum repository_target {
@@ -265,6 +273,12 @@ struct repository_point {
 	uint64_t lost_bytes; /* bytes that were unreadable, and are stored as zeroes (B20) */
 	char utc_offset[8];  /* the policy's time zone offset at `time`, in seconds, such as "-28800"; "": UTC */
 	struct skipped_disks skipped;
+	/* The counts of the point's retention (B26). Without any, the point stays, as does one of an earlier release.
+	 */
+	struct repository_keep keep;
+	uint64_t keep_erased_sec; /* the target's keep-erased when the point was taken; 0: forever */
+	bool is_extra;            /* a user who is no admin has requested the point, so it displaces no other */
+	bool inherits_keep;       /* START: no policy applies, so the point gets the previous point's retention */
 };
 
 /* Returns whether @point can be the base of an incremental backup, which requires that its chunks are exactly what the
@@ -388,6 +402,7 @@ struct repository_result {
 	uint32_t slices;     /* VERIFY: the number of slices read, starting at `first_slice` and wrapping around */
 	struct repository_space space; /* set by PROBE */
 	char lookup_error[200];        /* why the lookup files were not updated, although the operation succeeded */
+	uint32_t held;                 /* COLLECT: the points that stay only because of an earlier retention (B26) */
 };
 
 enum repository_message {
@@ -413,6 +428,11 @@ extern const struct message_type repository_request_type, repository_location_ty
 	repository_progress_type, repository_commit_type, repository_answer_type, repository_result_type,
 	repository_copy_type, repository_step_type;
 
+/* The names of the counts in a struct repository_keep, as a policy has them. */
+extern const char *const repository_keep_names[REPOSITORY_KEEP_RULES];
+
+/* [any] Returns whether @keep lets any point expire. */
+bool repository_keep_expires(const struct repository_keep *keep);
 /* [any] Returns whether the directory name @name has the form of a cluster ID. */
 bool repository_is_cluster(const char *name);
 /* [any] Returns the chunk size for a disk of @disk_bytes. If growth changes a disk's chunk size, its next backup must

@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Decides which restore points a retention policy keeps. Ages are measured from the newest points, not from the current
- * time, so points do not expire while backups are failing. */
+ * time, so points do not expire while backups are failing.
+ *
+ * A point also keeps the longest retention that it has been under (B26): its own, or that of a later point. So each
+ * rule's count can only fall from the oldest point to the newest. Wherever it falls, the higher count is applied to the
+ * points up to there, as if no later ones existed. Those later points may expire sooner, so they must displace none. */
 #include "features/backup/repository/internal.h"
 
 #include <stdlib.h>
 #include <time.h>
 
 enum period { EACH, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
+
+static_assert(PERIODS == REPOSITORY_KEEP_RULES, "a period is the index of its count");
 
 /* Returns the number of the hour, day and so on that @p falls in: in local time if @is_local, otherwise in UTC. */
 static uint64_t period_of(const struct point *p, enum period period, bool is_local)
@@ -55,15 +61,15 @@ static int by_period(const void *a, const void *b)
 
 /* Sets @ret[i] for the newest point in each of the last @count periods. "Last" is applied twice: by the calendar, and
  * by the order of commits. The two differ only if a clock was wrong, and it is unknown which clock that was. Unless
- * @is_local, only points without a time zone are kept. */
+ * @is_local, only points without a time zone are kept. With @skips_extra, extra points are ignored. */
 static void keep_periods(const struct point *points, size_t n, enum period period, uint32_t count, bool is_local,
-			 bool *ret)
+			 bool skips_extra, bool *ret)
 {
 	struct dated *v = xcalloc(n + 1, sizeof *v);
 	size_t all = 0, distinct = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (is_scheduled(&points[i]))
+		if (is_scheduled(&points[i]) && !(skips_extra && points[i].info.is_extra))
 			v[all++] = (struct dated){period_of(&points[i], period, is_local), i};
 	qsort(v, all, sizeof *v, by_period);
 	for (size_t i = 0; i < all; i++)
@@ -77,11 +83,19 @@ static void keep_periods(const struct point *points, size_t n, enum period perio
 	free(v);
 }
 
+/* Applies one rule by local periods, and again by UTC periods to the points that have no time zone. Both are repeated
+ * without the extra points, so that an operator cannot expire points by taking new ones. */
+static void keep_rule(const struct point *points, size_t n, enum period period, uint32_t count, bool *ret)
+{
+	for (int skips_extra = 0; skips_extra < 2; skips_extra++) {
+		keep_periods(points, n, period, count, true, skips_extra, ret);
+		keep_periods(points, n, period, count, false, skips_extra, ret);
+	}
+}
+
 void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret)
 {
-	const uint32_t counts[PERIODS] = {keep->last,   keep->hourly,  keep->daily,
-					  keep->weekly, keep->monthly, keep->yearly};
-	bool has_rule = keep->within_sec > 0;
+	bool has_rule = repository_keep_expires(keep);
 	uint64_t newest = UINT64_MAX;
 
 	/* Measure ages from the earliest time of the last three points, so that one point from a clock that was ahead
@@ -89,17 +103,31 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 	for (size_t i = n > 3 ? n - 3 : 0; i < n; i++)
 		if (points[i].info.time < newest)
 			newest = points[i].info.time;
-	for (int period = 0; period < PERIODS; period++)
-		has_rule |= counts[period] > 0;
 	for (size_t i = 0; i < n; i++) {
 		uint64_t own = points[i].info.time;
 		uint64_t age_sec = own < newest ? (newest - own) / USEC_PER_SEC : 0;
 
 		ret[i] = !has_rule || i == n - 1 || !is_scheduled(&points[i]) || age_sec < keep->within_sec;
 	}
-	/* Each rule applies by local periods, and again by UTC periods to the points that have no time zone. */
-	for (int period = 0; period < PERIODS; period++) {
-		keep_periods(points, n, (enum period)period, counts[period], true, ret);
-		keep_periods(points, n, (enum period)period, counts[period], false, ret);
+	for (int period = 0; period < PERIODS; period++)
+		keep_rule(points, n, (enum period)period, keep->counts[period], ret);
+}
+
+void retention_add_earlier(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret)
+{
+	struct repository_keep longest = *keep;
+	bool keeps_all = false;
+
+	for (size_t i = n; i-- > 0;) {
+		const struct repository_keep *own = &points[i].info.keep;
+
+		CHECK(i == 0 || points[i - 1].info.number <= points[i].info.number);
+		keeps_all |= !repository_keep_expires(own);
+		ret[i] |= keeps_all;
+		for (int period = 0; period < PERIODS; period++)
+			if (own->counts[period] > longest.counts[period]) {
+				longest.counts[period] = own->counts[period];
+				keep_rule(points, i + 1, (enum period)period, own->counts[period], ret);
+			}
 	}
 }

@@ -20,12 +20,27 @@ struct stored {
 	uint64_t next, adopted;
 	struct message_bin live, key, config, snapshot;
 	bool is_destroyed;
+	uint64_t shortened_before;
+	struct repository_keep shortened;
 };
 
 #define F(kind, field) MESSAGE_FIELD(struct stored, kind, field)
-static const struct message_field fields[] = {F(STR, repository), F(U64, next),          F(BIN, live),
-					      F(BIN, key),        F(BIN, config),        F(BIN, snapshot),
-					      F(STR, deletions),  F(BOOL, is_destroyed), F(U64, adopted)};
+static const struct message_field fields[] = {F(STR, repository),
+					      F(U64, next),
+					      F(BIN, live),
+					      F(BIN, key),
+					      F(BIN, config),
+					      F(BIN, snapshot),
+					      F(STR, deletions),
+					      F(BOOL, is_destroyed),
+					      F(U64, adopted),
+					      F(U64, shortened_before),
+					      F(U32, shortened.last),
+					      F(U32, shortened.hourly),
+					      F(U32, shortened.daily),
+					      F(U32, shortened.weekly),
+					      F(U32, shortened.monthly),
+					      F(U32, shortened.yearly)};
 static const struct message_type stored_type = {1, "state", sizeof(struct stored), ARRAY_LEN(fields), fields};
 
 int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e)
@@ -36,7 +51,11 @@ int state_decode(const struct message_bin *encoded, struct state *ret, struct er
 			       s.live.n % sizeof(struct range) != 0 || s.next == 0))
 		return err_set(e, -EINVAL,
 			       "the repository's state is invalid or from a newer release: upgrade this node");
-	*ret = (struct state){.next = s.next, .adopted = s.adopted, .is_destroyed = s.is_destroyed};
+	*ret = (struct state){.next = s.next,
+			      .adopted = s.adopted,
+			      .is_destroyed = s.is_destroyed,
+			      .shortened_before = s.shortened_before,
+			      .shortened = s.shortened};
 	memcpy(ret->repository, s.repository, sizeof s.repository);
 	memcpy(ret->deletions, s.deletions, sizeof s.deletions);
 	buf_append(&ret->live, s.live.p, s.live.n);
@@ -54,11 +73,16 @@ static void encode(const struct state *state, struct buf *ret)
 			   .key = {state->key.data, state->key.len},
 			   .config = {state->config.data, state->config.len},
 			   .snapshot = {state->snapshot.data, state->snapshot.len},
-			   .is_destroyed = state->is_destroyed};
+			   .is_destroyed = state->is_destroyed,
+			   .shortened_before = state->shortened_before,
+			   .shortened = state->shortened};
+	struct message_type type = stored_type;
 
+	if (!s.shortened_before) /* below FEATURE_POINT_RETENTION, a node refuses a state with these fields */
+		type.n_fields -= 1 + REPOSITORY_KEEP_RULES;
 	memcpy(s.repository, state->repository, sizeof s.repository);
 	memcpy(s.deletions, state->deletions, sizeof s.deletions);
-	message_encode(&stored_type, &s, ret);
+	message_encode(&type, &s, ret);
 }
 
 bool state_is_live(const struct state *s, uint64_t number)

@@ -340,15 +340,15 @@ class Backups(Case):
         closed = (time.gmtime().tm_hour + 12) % 24  # so that the policy itself does nothing
         c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas",
                                       "keep": {"last": 1}, "window": "%02d:00-%02d:01" % (closed, closed)}))
-        expired = c.wait_for(lambda: self.effects("backup prune web"), 30, "the policy is in effect")
-        self.assertEqual(expired, {"erase point " + point for point in points[1:3]})
+        self.accepted("backup prune web", "warning backup web")
+        expired = {"warning backup web", *("erase point " + point for point in points[1:3])}
         lost, = glob.glob("%s/nas/*/*/snapshots/%s" % (c.root, points[1]))
         os.rename(lost, c.root + "/lost")
         self.refused("backup prune web", "nothing was deleted")
         self.assertEqual(self.effects("backup prune web --accept-data-loss"), {"erase backup web"})
         self.assertIn("warning vm web", self.effects("snapshot rollback web " + points[3]))
         os.rename(c.root + "/lost", lost)
-        self.accepted("backup prune web", *expired)
+        self.accepted("backup prune web --shorten", *expired)
         self.assertEqual(self.points(), points[3:])
 
         c.command(1, "vm", "rm", "web", "--wait")

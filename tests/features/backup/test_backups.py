@@ -237,7 +237,7 @@ class Directory(StoppedVms):
 
         c.apply(1, "kind: backup-policy\nname: short\ntarget: nas\nvms: [db]\ninterval: 1d\nkeep: {last: 1}\n")
         c.wait_for(lambda: self.summary("db")["scheduled"], 30, "the policy applies")
-        self.run_kedge("backup", "prune", "db")
+        self.run_kedge("backup", "prune", "db", "--shorten")
         self.assertEqual(self.points("db"), [golden, last])
         self.run_kedge("snapshot", "rm", "db", "golden")
         self.assertEqual(self.points("db"), [last])

@@ -35,7 +35,7 @@ class Retention(test_rebuild_state.Case):
 
     def prune(self) -> set[str]:
         self.c.apply(1, text_of({**POLICY, "keep": {"last": 1}}))
-        run(self.c, "backup", "prune", CONFIGURATION)
+        run(self.c, "backup", "prune", CONFIGURATION, "--shorten")
         return {point["id"] for point in self.points(CONFIGURATION)}
 
     def test_edits_do_not_displace_it(self) -> None:

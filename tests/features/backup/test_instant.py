@@ -351,7 +351,8 @@ class Pin(Case):
         self.supersede()
         known = set(self.points())
         self.owner.wait_for(lambda: set(self.points()) - known, PATIENCE_S, "the policy has run", poll=1)
-        for command in ("backup", "prune", "till"), ("snapshot", "rm", "till", self.point, "--target", "bucket"):
+        for command in (("backup", "prune", "till", "--shorten"),
+                        ("snapshot", "rm", "till", self.point, "--target", "bucket")):
             job = self.begin_waiting(reason, *command)
             run(self.owner, "job", "cancel", job)
             self.owner.wait_for(lambda job=job: self.owner.kedge(None, "job", "show", job)["job"]["state"] != "running",

@@ -189,12 +189,15 @@ class Parts(test_backups.StoppedVms):
 
     def test_only_erased_members_expire(self):
         c = self.c
-        for number in (1, 2, 3, 4):  # no member; with a snapshot; with its disks; disposable
+        # Without keep-erased; under a longer one; no member; with a snapshot; with its disks; disposable.
+        for number, keep in (6, None), (7, "1d"), (1, "1s"), (2, None), (3, None), (4, None):
+            if keep:
+                c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [pool-5], keep-erased: %s}" % keep)
             self.define("pool-%d" % number, "labels: {vm-set: pool}\n" * (number > 1))
             self.run_kedge("backup", "run", "pool-%d" % number)
         self.run_kedge("snapshot", "create", "pool-2", "kept", "--target", "nas")
         c.delete("pool-3")
-        for vm in ("pool-1", "pool-2", "pool-4"):
+        for vm in ("pool-1", "pool-2", "pool-6", "pool-7", "pool-4"):
             self.erase(vm)
         c.apply(1, "{kind: vm-set, name: pool, count: 0, template: {memory: 64MiB, "
                    "disks: [{name: root, size: 4MiB, image: noise}]}}")
@@ -202,7 +205,7 @@ class Parts(test_backups.StoppedVms):
 
         def others_are_left():
             names = {row["vm"] for row in c.kedge(1, "backup", "ls")["backups"]}
-            return {name for name in names if "pool" in name} == {"pool-1", "pool-2", "pool-3"}
+            return {name for name in names if "pool" in name} == {"pool-1", "pool-2", "pool-3", "pool-6", "pool-7"}
 
         c.wait_for(others_are_left, 60, "the member's backups expire", poll=0.3)
         c.holds_for(others_are_left, 1, "the others stay")

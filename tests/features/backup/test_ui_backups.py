@@ -95,6 +95,23 @@ class Backups(test_ui.UiCase):
     def content_of(self, c, vm):
         return pathlib.Path(disks.data(c, 1, vm + ".root")).read_bytes()
 
+    def test_a_shorter_retention_is_confirmed(self):
+        b, c = self.b, self.c
+        self.add_target("long")
+        self.define("books")
+        for _ in range(2):
+            c.command(1, "backup", "run", "books", "--target", "long")
+        old, new = self.points("books")
+        self.add_policy("short", "target: long\ninterval: 1d\nvms: [books]\nkeep: {last: 1}\n")
+        c.command(1, "backup", "prune", "books")
+        self.visit(c, "vms/books/backups")
+        b.shows("retention holds 1 point", "table")
+        self.act("Shorten retention")
+        b.shows(old["id"], "dialog")
+        b.fill("confirmation", "books")
+        self.confirm("Shorten", "Pruning of books succeeded")
+        self.assertEqual(self.points("books"), [new])
+
     def test_a_site_is_rebuilt(self):
         b, other = self.b, self.other
         path = self.add_target("safe")

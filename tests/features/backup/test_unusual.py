@@ -49,8 +49,8 @@ class Case(test_backups.Backups):
         self.c.apply(None, "kind: backup-policy\nname: daily\ntarget: nas\nvms: [files]\ninterval: 24h\n"
                            "keep: {last: 1}\n" + ("" if hold_unusual else "hold-unusual: false\n"))
 
-    def prune(self):
-        self.run_kedge("backup", "prune", "files")
+    def prune(self, *options):
+        self.run_kedge("backup", "prune", "files", *options)
         return [point["id"] for point in self.points("files")]
 
 
@@ -88,7 +88,7 @@ class Hold(Case):
         self.set_policy(hold_unusual=False)
         self.write(photos)
         self.assertFalse(self.back_up(), "the check is off")
-        (good,) = self.prune()
+        (good,) = self.prune("--shorten")
         self.set_policy(hold_unusual=True)
 
         self.write(random.randbytes(20 * MIB))
@@ -97,6 +97,7 @@ class Hold(Case):
         self.assertEqual(exported(c, c.leader())['kedge_backup_on_hold{vm="files",target="nas"}'], 1)
         self.assertIn("on hold", self.refused("snapshot", "rm", "files", good))
         self.assertIn("on hold", self.refused("backup", "rm", "files", "--yes"))
+        self.assertIn("on hold", self.refused("backup", "prune", "files", "--shorten"))
 
         self.set_policy(hold_unusual=False)
         leader = c.leader()

@@ -45,11 +45,12 @@ class Points(test_backups.StoppedVms):
 
     def test_the_retention_rests(self):
         self.define("erp")
+        self.c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [erp], keep: {last: 1}}")
         for _ in range(2):
             self.run_kedge("backup", "run", "erp")
         before = {point["id"] for point in self.points("erp")}
         self.isolate("erp")
-        self.c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [erp], keep: {last: 1}}")
+        self.assertIn("is isolated", self.refused("backup", "prune", "erp", "--shorten"))
         self.run_kedge("backup", "prune", "erp")
         self.assertLessEqual(before, {point["id"] for point in self.points("erp")})
         self.run_kedge("vm", "reconnect", "erp")

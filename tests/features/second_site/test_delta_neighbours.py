@@ -140,6 +140,7 @@ class Ransomware(Sites):
         a, b, writer = self.a, self.b, self.write_to("files", 24 * MIB)
         self.protect("files")
         run(a, "backup-policy", "set", "files", "hold-unusual=true", "keep.last=1")
+        run(a, "backup", "prune", "files", "--shorten")
         writer.stop()
         run(a, "backup", "run", "files")
         self.assertNotIn(("backup-unusual", "files"), alerts(a))

@@ -22,6 +22,7 @@ export interface Backups {
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
   verified: string | null; sampled?: string | null; verified_since?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
   problem?: string | null;
+  earlier_retention?: string | null;
   skipped_disks?: string[];
   hold?: string | null;
   next_run?: string | null;
@@ -80,6 +81,7 @@ export function stateOf(row: Backups): State {
   if (!row.vm_exists) return ['off', subjectOf(row) === 'vm' ? 'VM deleted' : 'deleted'];
   if (row.problem) return ['warn', 'at risk'];
   if (row.prune_error && row.scheduled) return ['warn', 'not pruned'];
+  if (row.earlier_retention) return ['warn', 'shortened'];
   if (row.target === BUILTIN) return ['off', 'snapshots'];
   if (!row.scheduled) return ['off', row.points > 0 ? 'no policy' : 'no backups'];
   return row.newest ? ['good', 'protected'] : ['busy', 'scheduled'];

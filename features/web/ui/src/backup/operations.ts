@@ -7,10 +7,11 @@ import { STAY_OPEN, toast } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { count, moment } from '../format';
 import { runJob } from '../jobs';
+import { effectsView } from '../outcome';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { namesOf } from '../query';
 import { hasRole, invalidate, state } from '../state';
-import { Doc, Json, Schema, Vm } from '../types';
+import { Doc, Json, Plan, Schema, Vm } from '../types';
 import { changeButton, note } from '../widgets';
 import { addressOf, backups, Backups, BUILTIN, isOwn, isSnapshot, Point, targets, vmNamed } from './data';
 
@@ -285,12 +286,26 @@ export function drill({ vm, target }: Backups): void {
 export function prune({ vm, target, damage }: Backups): void {
   askFor({
     title: `Prune the backups of ${vm}`, about: ['vm', vm], confirm: 'Prune', isDestructive: true,
-    text: () => h('p', {}, `The backups on ${target} that no policy keeps are deleted now. Snapshots and the newest backup stay.`),
+    text: () => h('p', {}, `The backups on ${target} that have expired are deleted now. Snapshots and the newest backup stay.`),
     fields: () => ({
       accept_data_loss: !!damage && { type: 'boolean', description: 'also delete all damaged backups, even snapshots and the newest one' },
     }),
     submit: values => runJob(`Pruning of ${vm}`, 'backup.prune', { ...values, name: vm, target }),
   });
+}
+
+/** The request confirms the retention for which the listed points were found. */
+export function shorten({ vm, target }: Backups): Promise<void> {
+  const params = { name: vm, target, shorten: true };
+  return rpc<Plan & { retention: string }>('dry_run.backup.prune', params).then(plan => askFor({
+    title: `Shorten the retention of ${vm}`, about: ['vm', vm], confirm: 'Shorten', isDestructive: true,
+    text: () => [h('p', {}, 'The earlier points get the retention of the present policies. This cannot be undone.'), effectsView(plan)],
+    fields: () => ({ confirmation: confirmationField(vm) }),
+    submit: values => {
+      checkConfirmation(vm, values);
+      return runJob(`Pruning of ${vm}`, 'backup.prune', { ...params, retention: plan.retention });
+    },
+  }), error => toast(messageOf(error), true));
 }
 
 /** Without a repository, it applies to all targets. */

@@ -13,7 +13,7 @@ import { Job } from '../types';
 import { ago, badge, button, card, changeButton, link, loaded, note, soft, time } from '../widgets';
 import { Backups, BUILTIN, isOwn, isSnapshot, Listing, pageOfRepository, Point, Repository, stateOf, subjectOf, vmOf } from './data';
 import { browse } from './files';
-import { destroy, diskNames, drill, forget, IN_CLUSTER, prune, release, restore, restoreVolume, rollBack, verify } from './operations';
+import { destroy, diskNames, drill, forget, IN_CLUSTER, prune, release, restore, restoreVolume, rollBack, shorten, verify } from './operations';
 
 function targetLink(name: string): Child {
   return name === BUILTIN ? IN_CLUSTER : link('backup-target', name);
@@ -22,7 +22,7 @@ function targetLink(name: string): Child {
 /** Includes the age of the newest point where a narrow screen hides its column. */
 function stateCell(row: Backups, showsAge: boolean): Child {
   return [stateBadge(stateOf(row)), ' ', showsAge && row.newest && h('small.soft.narrow', {}, ago(row.newest)),
-    [row.hold, row.damage, row.error, row.problem, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
+    [row.hold, row.damage, row.error, row.problem, row.prune_error, row.earlier_retention].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
 }
 
 function lastCheck({ verified, sampled }: Backups): number {
@@ -52,6 +52,7 @@ function maintenance(row: Backups): Child {
   return hasRole('operator', true) && h('div.actions', {},
     (row.points > 0 || !!row.damage) && [
       action('Verify', verify), subjectOf(row) === 'vm' && action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune)],
+    hasRole('admin') && !!row.earlier_retention && action('Shorten retention', shorten, { class: 'caution' }),
     hasRole('admin') && !!row.hold && action('Release hold', release, { class: 'caution' }),
     hasRole('admin') && !row.vm_exists && row.target !== BUILTIN && action('Delete all', destroy, { class: 'caution' }));
 }
