@@ -67,6 +67,25 @@ static bool accepts_loss(const struct placement *p)
 	return !(p->has_absent || p->has_doubt) || gives_up_snapshots(p->task);
 }
 
+/* Reads and repairs the new copies in the set, before they count (B25). They have taken files and blocks from their
+ * nodes unread. Damage that no copy can repair is only recorded, because leaving out a new copy would not help. */
+static int verify_new(struct placement *p, struct operation *ret)
+{
+	int rc;
+
+	*ret = (struct operation){.task = p->task,
+				  .request = {.operation = REPOSITORY_MIRROR,
+					      .read_percent = 100,
+					      .reads_new = true,
+					      .accept_loss = true},
+				  .copies = &p->set,
+				  .shows_progress = true};
+	rc = operation_run(ret);
+	operation_close(ret);
+	repository_note_damage(p->task, ret);
+	return rc;
+}
+
 /* Adds @node to the set, and returns true, if all copies can then be made equal. A new copy must have space for @growth
  * more bytes. One connection carries a limited amount of data, so a run that has made progress is repeated. */
 static bool try_node(struct placement *p, const struct builtin_node *node, uint64_t growth)
@@ -88,6 +107,8 @@ static bool try_node(struct placement *p, const struct builtin_node *node, uint6
 		operation_close(&op);
 	} while (rc == -EAGAIN && op.result.outcome == REPOSITORY_RETRY && op.result.done > 0 && !t->control.cancel);
 	repository_note_damage(t, &op);
+	if (rc == 0 && node->is_new && p->view.row.points > 0)
+		rc = verify_new(p, &op);
 	if (rc == 0)
 		return true;
 	p->set.n--;

@@ -106,6 +106,22 @@ class Change(Site):
         self.assertLess(self.read_by_n1() - read, SIZE // 2)
         self.assert_equal_copies("till")
 
+    def test_what_the_node_has_kept_is_repaired_before_it_counts(self):
+        self.begin("kiosk", 8 * MIB)
+        kept = self.stored_files("kiosk", 2)[0]
+        name = os.path.relpath(kept, self.copies(self.uuid("kiosk"), 2)[0])
+        intact = pathlib.Path(kept).read_bytes()
+        self.stop_n2()
+        self.take("kiosk", "new")
+        spoil(kept, MIB)
+        self.c.start(2)
+        self.until(lambda: self.holders("kiosk") == {1: True, 2: True}, "n2 counts again")
+        newest = max(self.copies(self.uuid("kiosk"), 2), key=lambda path: int(path.rsplit(".", 1)[1]))
+        self.assertTrue(pathlib.Path(newest, name).read_bytes() == intact, "the copy that counts is damaged")
+        self.until(lambda: len(self.copies(self.uuid("kiosk"), 2)) == 1 and disks.is_whole(self.c, None, "kiosk.root"),
+                   "n2 has caught up")
+        self.assert_equal_copies("kiosk")
+
 
 class Chunks(Site):
     slow = True

@@ -2,8 +2,9 @@
  * The owner's side of B25: a node that gets a new copy receives only the files that it does not have yet.
  *
  * The owner names the files that the holders have, and the node links those that are in an older copy (reuse.c). Files
- * that were deleted meanwhile are not named, so they do not return. Discarding a former copy later loses none of the
- * linked files, so only the others must be verified first. */
+ * that were deleted meanwhile are not named, so they do not return. The node then reads its whole new copy, which
+ * counts only afterwards. Discarding a former copy later loses none of the linked files, so only the others must be
+ * verified on all nodes first. */
 #include "features/backup/repository/copies/copies.h"
 
 #include <errno.h>
@@ -52,6 +53,11 @@ void catch_up_abandon(void)
 {
 	(void)call_new_copies(&(struct copy_call){.verb = COPY_REMOVE, .name = REPOSITORY_UNFINISHED}, NULL,
 			      &(struct err){0});
+}
+
+bool catch_up_skips(const struct repository *r, const struct copy *copy)
+{
+	return r->request.reads_new && !copy->opening.is_new;
 }
 
 void catch_up_filter(struct buf *files, const struct buf *others, bool is_in_others)

@@ -135,6 +135,8 @@ void catch_up_abandon(void);
 /* Replaces @ret by the files of @directory that need no verification, because discarding the former copies does not
  * give them up. The list is empty unless the request is a MIRROR with `reads_changes`. */
 void catch_up_list_linked(const struct repository *r, const char *directory, struct buf *ret);
+/* Returns whether a check of all files may skip @copy, because the request is only for the new copies. */
+bool catch_up_skips(const struct repository *r, const struct copy *copy);
 /* Keeps those of @files that are in the listing @others if @is_in_others is true, and otherwise the rest. */
 void catch_up_filter(struct buf *files, const struct buf *others, bool is_in_others);
 

@@ -36,7 +36,7 @@ static void sample_packs(struct repository *r, struct buf *ret)
 
 /* Returns true if the file's hash matches its name in every copy. Each node hashes its own file, because one link can
  * carry at most 256 GiB. */
-static bool is_intact_everywhere(const char *name, const struct target_file *file)
+static bool is_intact_everywhere(const struct repository *r, const char *name, const struct target_file *file)
 {
 	struct copy_call call = {.verb = COPY_HASH};
 	struct buf hash = {0};
@@ -44,8 +44,9 @@ static bool is_intact_everywhere(const char *name, const struct target_file *fil
 
 	text_fit(call.name, sizeof call.name, name);
 	for (size_t i = 0; is_intact && i < copies_count(); i++)
-		is_intact = copy_call(copies_at(i), &call, NULL, &hash, &(struct err){0}) == 0 &&
-			    hash.len == sizeof file->id && memcmp(hash.data, &file->id, hash.len) == 0;
+		if (!catch_up_skips(r, copies_at(i)))
+			is_intact = copy_call(copies_at(i), &call, NULL, &hash, &(struct err){0}) == 0 &&
+				    hash.len == sizeof file->id && memcmp(hash.data, &file->id, hash.len) == 0;
 	if (copies_at(0)->link.record) /* all copies are remote, so no local read was rate-limited */
 		supervisor_transfer(&progress.received, file->bytes);
 	buf_free(&hash);
@@ -69,7 +70,7 @@ static int check_listed(const struct repository *r, const char *directory, struc
 	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, listing); i++) {
 		const struct target_name name = target_name(directory, &files[i].id);
 
-		rc = is_intact_everywhere(name.text, &files[i]) ? 0 : check_file(name.text, damage, e);
+		rc = is_intact_everywhere(r, name.text, &files[i]) ? 0 : check_file(name.text, damage, e);
 		progress.done += files[i].bytes;
 	}
 	return rc;

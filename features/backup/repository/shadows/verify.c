@@ -170,6 +170,8 @@ static int check_copies(struct check *c, struct err *e)
 	for (size_t i = 0; rc == 0 && i < copies_count(); i++) {
 		c->copy = copies_at(i);
 		c->bit = 1U << i;
+		if (catch_up_skips(r, c->copy))
+			continue;
 		if (c->copy->failure.code == 0)
 			c->damaged |= c->bit & ~c->reader.matching;
 		if (c->reader.holders & c->bit && r->request.read_percent) {
