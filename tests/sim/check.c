@@ -42,6 +42,26 @@ uint64_t *sim_resumed(struct world *w, const char *vm)
 	return &w->resumed[vm[2] - '0'];
 }
 
+/* L20: the guest of a movable VM is guarded. Only a node with the newest state can tell that it is movable. */
+void sim_check_guarded(struct world *w, unsigned node)
+{
+	const struct host *h = &w->hosts[node];
+	const struct node *n = h->node;
+
+	if (store_applied(h->store) > w->applied)
+		w->applied = store_applied(h->store);
+	if (store_applied(h->store) < w->applied || n->changes != store_changes(h->store))
+		return;
+	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++) {
+		const struct instance *i =
+			vm->owner == node && vm->movable ? node_instance(h->node, vm->spec.name) : NULL;
+		const struct process *p = i && i->gen == vm->gen ? sim_process(&w->hosts[node], i->vm, i->gen) : NULL;
+
+		if (p && sim_executes(h, p) && !atomic_load(&guard_slot(n->config.page, i->slot)->guarded))
+			sim_violate(w, "L20", "%s is movable, but executes on %u without its guard", i->vm, node);
+	}
+}
+
 /* L21: only a VM that has started on its owner may have to wait for that node. */
 void sim_check_movable(struct world *w, unsigned node)
 {

@@ -38,9 +38,17 @@ static struct process *by_pid(struct host *h, int32_t pid)
 
 /* ---- start ---- */
 
-/* P2: a start on B begins only when no former owner can execute. */
+/* P2: a start on B begins only when no former owner can execute. L13: a generation starts once, unless the node's
+ * directory was restored from a backup. */
 static void check_start(struct world *w, const struct host *h, const char *vm, uint64_t gen)
 {
+	uint64_t *started = &w->started[sim_resumed(w, vm) - w->resumed];
+
+	if (gen != GEN_PREPARED && gen == *started && !w->folders)
+		sim_violate(w, "L13", "%s starts on %u a second time in generation %llu", vm, h->id,
+			    (unsigned long long)gen);
+	if (gen != GEN_PREPARED && gen > *started)
+		*started = gen;
 	for (unsigned n = 1; n <= SIM_NODES; n++)
 		for (size_t i = 0; n != h->id && i < SIM_PROCESSES; i++) {
 			const struct process *p = &w->hosts[n].processes[i];

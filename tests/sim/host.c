@@ -395,6 +395,7 @@ void sim_turn(struct world *w, unsigned node)
 	sim_folders_turn(w, h);
 	sim_engines_turn(w, node);
 	sim_check_copy(w, node);
+	sim_check_guarded(w, node);
 	sim_check_movable(w, node);
 	sim_check_agreement(w, node);
 	sim_service_turn(h);

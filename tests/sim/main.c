@@ -347,8 +347,7 @@ static bool is_caught(struct world *w, const char *bug, uint64_t recorded)
 	return !missed && (seed == recorded || is_good(w, seed));
 }
 
-/* Replay "BUG SEED" lines: each must be caught. "BUG -" says that no seed is known yet; it counts neither way.
- * Every bug must have its line. */
+/* Replay "BUG SEED" lines: each must be caught. Every bug must have its line. */
 static int replay(struct world *w, const char *path)
 {
 	FILE *f = fopen(path, "r");
@@ -369,8 +368,6 @@ static int replay(struct world *w, const char *path)
 		if (!is_known(bug)) {
 			printf("%-18s is no planted bug\n", bug);
 			failed++;
-		} else if (strcmp(seed, "-") == 0) {
-			printf("%-18s no seed is known that catches it\n", bug);
 		} else if (is_caught(w, bug, strtoull(seed, NULL, 10))) {
 			passed++;
 		} else {

@@ -224,6 +224,8 @@ struct world {
 	bool acts;                   /* people do what they should not (acts.c) */
 	unsigned created[16];        /* how often somebody was told that they did so */
 	uint64_t proposals;
+	uint64_t applied;          /* the highest index that any store has reached */
+	uint64_t started[SIM_VMS]; /* the highest generation of each VM for which its owner has created a QEMU */
 	uint64_t resumed[SIM_VMS]; /* the highest generation of each VM that an agent has resumed */
 	unsigned pinned;           /* VMs that were unmovable when that node died: a bit each */
 	unsigned dead;             /* a node that stays without power after all others are healed; 0: none */
@@ -443,6 +445,7 @@ void sim_stories_start(struct world *w);
 void sim_check_step(struct world *w);
 /* Does it decide by what the store has? */
 uint64_t *sim_resumed(struct world *w, const char *vm);
+void sim_check_guarded(struct world *w, unsigned node);
 void sim_check_movable(struct world *w, unsigned node);
 void sim_check_copy(struct world *w, unsigned node);
 void sim_check_agreement(struct world *w, unsigned node);
