@@ -193,7 +193,7 @@ const char store_schema[] =
 	" name TEXT NOT NULL, serial TEXT NOT NULL, erases INTEGER NOT NULL, PRIMARY KEY(uuid, position))"
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS deleted_disks_volume ON deleted_disks(volume);"
-	/* When volumes that nobody uses were used last (level 2). */
+	/* When volumes that nobody uses were used last (level 2), and when disks joined their VMs (level 23). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
 	"CREATE TABLE IF NOT EXISTS wanted(volume TEXT NOT NULL, number INTEGER NOT NULL, node INTEGER NOT NULL,"

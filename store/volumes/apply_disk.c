@@ -4,6 +4,7 @@
 #include "store/internal.h"
 #include "store/backups/site_notes.h"
 #include "store/vms/deleted.h"
+#include "store/volumes/rewinds.h"
 
 #include <string.h>
 
@@ -15,6 +16,13 @@ static void note_use(struct store *s, const struct store_volume *v, const char *
 	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	if (s->level >= 2 && vm[0] == '\0' && store_vm(s, v->vm, &old))
 		sql_write(&s->q, "INSERT INTO idle VALUES(?,?)", "su", v->id, old.since);
+	else if (s->level >= FEATURE_NEWEST_POINTS && vm[0])
+		sql_write(&s->q, "INSERT INTO idle VALUES(?,?)", "su", v->id, s->wall);
+}
+
+uint64_t store_volume_user_changed_at(struct store *s, const char *volume)
+{
+	return sql_number(&s->q, sql_query(&s->q, "SELECT since FROM idle WHERE volume=?", "s", volume));
 }
 
 static bool is_export(const char *vm)

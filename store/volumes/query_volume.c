@@ -133,7 +133,7 @@ static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 	ret->filling = ret->format[0] && sql_u64(st, 18) == 0;
 	ret->grow_to = sql_u64(st, 19);
 	ret->created = sql_u64(st, 20);
-	ret->used = sql_u64(st, 21); /* NULL: 0 */
+	ret->used = ret->vm[0] ? 0 : sql_u64(st, 21); /* NULL: 0 */
 	ret->findings = (struct store_findings){.damage = {sql_u64(st, 23), sql_u64(st, 24), sql_u64(st, 25)},
 						.repaired = sql_u64(st, 26),
 						.counter = sql_u64(st, 27),

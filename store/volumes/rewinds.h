@@ -15,6 +15,9 @@ uint64_t store_volume_rewound_at(struct store *s, const char *volume);
 /* [loop] Likewise, when `kedge restore --as` created it; 0: it is no such copy. */
 uint64_t store_volume_copied_at(struct store *s, const char *volume);
 
+/* [loop] Likewise, when it became a disk of its VM or, without a VM, when it was last used; 0: unknown. */
+uint64_t store_volume_user_changed_at(struct store *s, const char *volume);
+
 /* For commands. */
 void store_rewind_note(struct store *s, const char *volume);
 void store_copy_note(struct store *s, const char *volume);
