@@ -32,11 +32,13 @@ kedge_library(backup SOURCES
   plan.c
   points.c
   probe.c
+  rebuild/archive.c
   rebuild/configuration.c
   rebuild/disks.c
   rebuild/guards.c
   rebuild/job.c
   rebuild/merge.c
+  rebuild/newest.c
   rebuild/objects.c
   rebuild/stack.c
   rebuild/survey.c

@@ -56,7 +56,7 @@ struct backup_query {
 	bool is_member;              /* the caller sees only the repositories of @projects */
 	bool is_viewer;              /* the caller cannot restore, so it gets a lower limit of queries */
 	bool is_rebuild;             /* ignore this cluster's own points, unless @cluster names it */
-	bool with_access;
+	bool with_access, accepts_loss;
 	bool is_scheduled;          /* a target test that the leader has started, not a user */
 	char stack[NAME_BYTES_MAX]; /* the only stack that a rebuild restores */
 	uint64_t index;             /* the log entry that this node must apply before it checks anything */

@@ -52,18 +52,22 @@ static size_t time_length(const char *text)
 	return (!text[n] || strcmp(text + n, "Z") == 0) && pattern[n] != '0' && n >= strlen("0000-00-00") ? n : 0;
 }
 
-/* Returns whether the point @found fits the selector @at. A time fits every point up to that time. */
-static bool matches(const struct found_point *found, const char *at, bool by_name)
+bool catalog_is_up_to(usec_t time, const char *at)
 {
 	char text[32];
 
+	clock_format(time, text, sizeof text);
+	return time_length(at) > 0 && strncmp(text, at, time_length(at)) <= 0;
+}
+
+/* Returns whether the point @found fits the selector @at. A time fits every point up to that time. */
+static bool matches(const struct found_point *found, const char *at, bool by_name)
+{
 	if (by_name)
 		return strcmp(found->point.name, at) == 0;
 	if (strcmp(at, BACKUP_LATEST) == 0)
 		return found->is_latest;
-	clock_format(found->point.time, text, sizeof text);
-	return time_length(at) > 0 && strncmp(text, at, time_length(at)) <= 0 &&
-	       !catalog_is_safety_snapshot(&found->point);
+	return catalog_is_up_to(found->point.time, at) && !catalog_is_safety_snapshot(&found->point);
 }
 
 /* Collects the newest matching point of each repository. If the VM that has the name now has a match, the points of

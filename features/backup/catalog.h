@@ -31,6 +31,8 @@ struct catalog {
 /* Returns whether @point is the safety snapshot of a rollback. Such a snapshot holds data that a user chose to discard,
  * so only its name or ID selects it. */
 bool catalog_is_safety_snapshot(const struct repository_point *point);
+/* Returns whether @at is a UTC date with an optional time, and @time is no later than its end. */
+bool catalog_is_up_to(usec_t time, const char *at);
 /* Returns whether @found is a point of the VM that has the name now. */
 bool catalog_is_current(const struct catalog *c, const struct found_point *found);
 /* Returns whether the catalog also has points of another VM with the same name as the VM of @found. */

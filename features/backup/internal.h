@@ -450,8 +450,8 @@ bool backup_job_writes(const char *kind);
 
 /* ---- rebuild/ ---- */
 
-/* [loop] Packs the cluster's configuration into @p, which has the map of a point's definition open. */
-void configuration_pack(const struct backups *b, struct pack *p);
+/* [loop] Packs the cluster's configuration for @target into @p, which has the map of a point's definition open. */
+void configuration_pack(const struct backups *b, const char *target, struct pack *p);
 
 /* Runs a rebuild job: recreates a cluster's objects, images and VMs from their backups. */
 int rebuild_run(struct task *t);

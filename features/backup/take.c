@@ -173,7 +173,7 @@ static int describe_diskless(struct task *t, struct capture *c, const struct sub
 	if (s->kind == SUBJECT_IMAGE)
 		pack_kv_str(&p, "digest", s->digest);
 	else
-		configuration_pack(t->backups, &p);
+		configuration_pack(t->backups, t->spec.source.key.target, &p);
 	pack_end(&p);
 	return 0;
 }

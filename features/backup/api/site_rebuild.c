@@ -11,12 +11,14 @@
 #define AT_HELP     "use the last points up to this UTC time instead of the newest"
 #define STACK_PARAM {"stack", PARAM_STRING, .help = "only this stack; the default cluster is then this one"}
 #define ACCESS_HELP "also restore users, tokens and whatever else gives access, even if it was revoked later"
+#define LOSS_HELP "finish even if some objects cannot be restored, and take older data where the newest is unavailable"
 
 const struct param params_site_rebuild_plan[] = {
 	{"target", PARAM_STRING, "the backup target", .required = true},
 	{"cluster", PARAM_STRING, .help = "the beginning of the lost cluster's ID; required if several are possible"},
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
+	{"accept_data_loss", PARAM_BOOLEAN, .help = LOSS_HELP},
 	STACK_PARAM,
 	{0},
 };
@@ -25,7 +27,7 @@ const struct param params_site_rebuild[] = {
 	POINT_PARAMS,
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
-	{"accept_data_loss", PARAM_BOOLEAN, .help = "finish even if some objects cannot be restored"},
+	{"accept_data_loss", PARAM_BOOLEAN, .help = LOSS_HELP},
 	{"instant", PARAM_BOOLEAN, .help = "start the VMs at once, and restore their disks while they run"},
 	STACK_PARAM,
 	{0},
@@ -48,6 +50,7 @@ void method_site_rebuild_plan(struct api *api, struct request *r)
 	struct err e = {0};
 
 	(void)unpack_bool(unpack_key(r->params, "restore_access"), &query.with_access);
+	(void)unpack_bool(unpack_key(r->params, "accept_data_loss"), &query.accepts_loss);
 	if (backup_read_name(r->params, "target", query.target, sizeof query.target, &e) < 0 ||
 	    backup_read_name(r->params, "cluster", query.cluster, sizeof query.cluster, &e) < 0 ||
 	    backup_read_name(r->params, "stack", query.stack, sizeof query.stack, &e) < 0 ||

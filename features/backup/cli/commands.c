@@ -44,8 +44,9 @@ static const struct command site_commands[] = {
 	 "-f defines TARGET and its secret from FILE, also in a dry run, and ignores the other documents. The\n"
 	 "command lists what it can and cannot restore, and creates only what is missing. Users, tokens and\n"
 	 "whatever else gives access need --restore-access. --at uses the last points up to a time.\n"
-	 "--accept-data-loss finishes even if some objects cannot be restored. --instant starts the\n"
-	 "VMs at once, and restores their disks while they run.",
+	 "Each disk gets its newest data from any target. --accept-data-loss takes older data where that\n"
+	 "is unavailable, and finishes even if some objects cannot be restored. --instant starts the VMs\n"
+	 "at once, and restores their disks while they run.",
 	 "-f --key --cluster --at --restore-access --instant --accept-data-loss --dry-run --yes --detach", 1,
 	 command_site_rebuild},
 	{0},

@@ -135,7 +135,9 @@ static int define_target(const struct args *args, struct err *e)
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	return ask_call(args, ASK_SLOW, "site.rebuild_plan",
-			ARGS(REBUILD_ARGS(args), ARG_STR("cluster", args->cluster)), ret, e);
+			ARGS(REBUILD_ARGS(args), ARG_STR("cluster", args->cluster),
+			     ARG_IF(args->accept_data_loss, ARG_BOOL("accept_data_loss", true))),
+			ret, e);
 }
 
 static void print_plan(const struct msgpack_object *plan)

@@ -6,6 +6,8 @@
 #include "features/second_site/selection.h"
 #include "store/vms/rename.h"
 #include "store/backups/site_notes.h"
+#include "store/volumes/rewinds.h"
+#include "store/volumes/successor.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -80,7 +82,8 @@ static void pack_subject(const struct backups *b, const char *name, const char *
 
 	pack_kv_str(p, "subject", name);
 	pack_kv_str(p, "uuid", uuid);
-	pack_directories(b->config.store, targets, n, name, uuid, p);
+	if (store_level(b->config.store) < FEATURE_NEWEST_POINTS) /* the previous release does not browse for them */
+		pack_directories(b->config.store, targets, n, name, uuid, p);
 	pack_key(p, "targets");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++) {
@@ -236,9 +239,64 @@ static void pack_files(const struct backups *b, struct pack *p)
 	free(images);
 }
 
-void configuration_pack(const struct backups *b, struct pack *p)
+static void pack_repository(const struct backup_plan *plan, const struct repository_key *key, struct pack *p)
+{
+	if (store_target_is_builtin(key->target))
+		return;
+	pack_map(p);
+	pack_kv_str(p, "target", key->target);
+	pack_kv_str(p, "uuid", key->uuid);
+	pack_kv_u64(p, "newest", backup_plan_row(plan, key)->points > 0 ? backup_plan_row(plan, key)->newest : 0);
+	pack_kv_bool(p, "scheduled", backup_plan_duty(plan, key) != nullptr);
+	pack_end(p);
+}
+
+/* Packs the repositories that have points or are scheduled to get them, so that a rebuild notices what it cannot
+ * read. */
+static void pack_repositories(const struct backup_plan *plan, struct pack *p)
+{
+	pack_key(p, "repositories");
+	pack_array(p);
+	for (size_t i = 0; i < plan->n_rows; i++)
+		if (plan->rows[i].points > 0)
+			pack_repository(plan, &plan->rows[i].key, p);
+	for (size_t i = 0; i < plan->n_duties; i++)
+		if (backup_plan_row(plan, &plan->duties[i].key)->points == 0)
+			pack_repository(plan, &plan->duties[i].key, p);
+	pack_end(p);
+}
+
+/* Packs when each volume was created and when its user last changed, by the ID that backups know. A volume that has
+ * replaced another is younger than its data, so its creation is left out. */
+static void pack_volume_times(const struct backups *b, struct pack *p)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(b->config.node, &n);
+
+	pack_key(p, "volumes");
+	pack_map(p);
+	for (size_t i = 0; i < n; i++) {
+		char origin[VOLUME_NAME_ID];
+
+		store_volume_origin(b->config.store, volumes[i].id, origin);
+		pack_key(p, origin);
+		pack_map(p);
+		if (strcmp(origin, volumes[i].id) == 0)
+			pack_kv_u64(p, "created", volumes[i].created);
+		pack_kv_u64(p, "changed", store_volume_user_changed_at(b->config.store, volumes[i].id));
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+void configuration_pack(const struct backups *b, const char *target, struct pack *p)
 {
 	pack_kv_u64(p, "level", store_level(b->config.store));
+	if (store_level(b->config.store) >= FEATURE_NEWEST_POINTS) {
+		pack_kv_str(p, "target", target);
+		pack_repositories(&b->plan, p);
+		pack_volume_times(b, p);
+	}
 	guards_pack(b->config.store, p);
 	pack_key(p, "objects");
 	pack_array(p);

@@ -77,6 +77,18 @@ static int await_encryption_cb(struct task *t, void *arg)
 		       w->cause);
 }
 
+/* Restores the backup targets before the other settings, because one of them may have a newer configuration. */
+static int restore_targets(struct rebuild *r)
+{
+	int rc;
+
+	for (size_t i = 0; i < r->n_items; i++)
+		if (survey_is_kind(&r->items[i], BACKUP_TARGET_KIND))
+			objects_restore(r, &r->items[i]);
+	rc = survey_targets(r);
+	return rc < 0 ? rc : check_blocked(r);
+}
+
 /* Restores the encryption objects, waits until encryption is active, and then restores the other settings. */
 static int restore_settings(struct rebuild *r)
 {
@@ -90,6 +102,8 @@ static int restore_settings(struct rebuild *r)
 	wait.deadline = clock_boottime() + ENCRYPTION_WAIT;
 	if (rc == 0)
 		rc = task_call(r->task, await_encryption_cb, &wait);
+	if (rc == 0)
+		rc = restore_targets(r);
 	if (rc == 0)
 		restore_stage(r, STAGE_SETTINGS);
 	return rc;

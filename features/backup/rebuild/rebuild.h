@@ -63,9 +63,9 @@ struct rebuild {
 	struct rebuild_guards own_guards, newest_guards;
 	bool lacks_newest; /* the newest backup of the configuration is unreadable */
 	struct rebuild_item *items;
-	size_t n_items, n_targets;
-	bool restores_guards; /* the configuration records guards */
-	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	size_t n_items;
+	bool restores_guards;    /* the configuration records guards */
+	struct archive *archive; /* NULL until survey_targets() */
 	/* Restores one item, when objects_restore() has restored its dependencies. */
 	int (*restore)(struct rebuild *r, struct rebuild_item *item);
 };
@@ -79,15 +79,14 @@ struct rebuild {
 /* Closes the backups of the configuration, and frees the items. */
 void survey_close(struct rebuild *r);
 
-/* Chooses a restore point for each VM, volume and image to restore, on the targets that this cluster has now. */
+/* Finds the lost cluster's repositories on the targets that this cluster has now, and checks that none has a newer
+ * configuration. It may add an item. */
+[[nodiscard]] int survey_targets(struct rebuild *r);
+/* Chooses the newest restore point for each VM, volume and image to restore. Call it after survey_targets(). */
 [[nodiscard]] int survey_points(struct rebuild *r);
-/* Chooses the restore point of @item on @target, and stores it in item->point. Returns PROTO_E_NOT_FOUND if there is
- * none. */
+/* Chooses the restore point of the image or boot file @item on @target, and stores it in item->point. Returns
+ * PROTO_E_NOT_FOUND if there is none. */
 [[nodiscard]] int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target);
-/* Calls survey_select_point() for each target of @item until one has a point. The target that the administrator has
- * named is first, because the others may have been tampered with. Returns -EINPROGRESS if a dry run cannot search a
- * target because it is not defined yet. */
-[[nodiscard]] int survey_search_targets(const struct rebuild *r, struct rebuild_item *item);
 
 /* [loop] Returns whether this cluster has the object or the boot file @key. */
 bool survey_exists(struct store *store, const struct resource_key *key);
@@ -99,6 +98,8 @@ bool survey_has_clash(struct store *store, const struct rebuild_item *item, bool
 struct rebuild_item *survey_find(const struct rebuild *r, struct resource_key key);
 /* [any] Sets the @action of @item, and the @reason that the user sees for it. */
 void survey_decide(struct rebuild_item *item, enum rebuild_action action, const char *reason);
+/* [any] Appends @note to the reason that the user sees for @item. */
+void survey_add_note(struct rebuild_item *item, const char *note);
 
 /* [any] Returns the packed map that @item's saved object has under @key, such as its "spec". The result is empty if the
  * map is missing or malformed. */
@@ -118,8 +119,8 @@ bool survey_has_vm(const struct rebuild *r, const struct rebuild_item *item,
 
 /* ---- disks.c, merge.c: combine definitions from the configuration with data from restore points ---- */
 
-/* Finds the restore point that has the data of each disk. Call it after the points are chosen. It may add items, which
- * invalidates all pointers into r->items. */
+/* Chooses the restore point of each VM, volume and disk. It may add items, which invalidates all pointers into
+ * r->items. */
 [[nodiscard]] int disks_survey(struct rebuild *r);
 /* Replaces the definition in @point by the one that @configuration has for the task's VM or volume. */
 [[nodiscard]] int merge_definition(struct task *t, const struct opened_point *configuration,

@@ -3,9 +3,10 @@
  *
  * survey_open() compares each object with this cluster, and keeps, withholds, blocks or restores it. survey_points()
  * then looks for the data of the objects to restore, and marks those without a backup as lost. */
-#include "features/backup/rebuild/rebuild.h"
+#include "features/backup/rebuild/newest.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -42,6 +43,13 @@ void survey_decide(struct rebuild_item *item, enum rebuild_action action, const 
 {
 	item->action = action;
 	text_fit(item->reason, sizeof item->reason, reason);
+}
+
+void survey_add_note(struct rebuild_item *item, const char *note)
+{
+	size_t used = strlen(item->reason);
+
+	(void)snprintf(item->reason + used, sizeof item->reason - used, "%s%s", used ? "; " : "", note);
 }
 
 struct message_bin survey_part(const struct rebuild_item *item, const char *key)
@@ -316,6 +324,7 @@ void survey_close(struct rebuild *r)
 {
 	point_close(&r->configuration);
 	point_close(&r->newest);
+	archive_free(r->archive);
 	for (size_t i = 0; i < r->n_items; i++)
 		unpack_free(&r->items[i].definition);
 	free(r->items);
@@ -323,29 +332,16 @@ void survey_close(struct rebuild *r)
 
 /* ---- choosing restore points on the targets ---- */
 
-/* [loop] Copies the names of this cluster's backup targets to the struct rebuild @arg. */
-static int targets_cb(struct task *t, void *arg)
+int survey_targets(struct rebuild *r)
 {
-	struct rebuild *r = arg;
+	int rc = archive_open(r);
 
-	r->n_targets =
-		store_resource_names(t->backups->config.store, BACKUP_TARGET_KIND, "", r->targets, BACKUP_TARGETS_MAX);
-	return 0;
+	if (rc == 0)
+		newest_check_configuration(r);
+	return rc;
 }
 
-/* Returns whether this cluster has the backup target @target. */
-static bool is_defined(const struct rebuild *r, const char *target)
-{
-	for (size_t i = 0; i < r->n_targets; i++)
-		if (strcmp(r->targets[i], target) == 0)
-			return true;
-	return false;
-}
-
-/* Selects the restore point of @item on @target. @directory is the former name in its repository's path, or NULL. An
- * image ignores the requested time, because all its restore points are the same. */
-static int select_in_directory(const struct rebuild *r, struct rebuild_item *item, const char *target,
-			       const struct msgpack_object *directory)
+int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target)
 {
 	struct backup_source source = r->request.source;
 	struct task *t = r->task;
@@ -353,60 +349,26 @@ static int select_in_directory(const struct rebuild *r, struct rebuild_item *ite
 
 	(void)unpack_str(unpack_key(item->object, "subject"), source.vm, sizeof source.vm);
 	(void)unpack_str(unpack_key(item->object, "uuid"), uuid, sizeof uuid);
-	if (!name_is_valid(uuid) || !name_is_valid(subject_bare_name(source.vm)) ||
-	    (unpack_str(directory, source.directory, sizeof source.directory) && !name_is_valid(source.directory)))
+	if (!name_is_valid(uuid) || !name_is_valid(subject_bare_name(source.vm)))
 		return err_set(&t->error, -EINVAL, "the point has no valid configuration");
 	source.key = repository_key(target, uuid);
-	t->query = (struct backup_query){.is_rebuild = true};
+	t->query = (struct backup_query){.is_rebuild = true, .at = BACKUP_LATEST};
 	memcpy(t->query.vm, source.vm, sizeof source.vm);
-	text_fit(t->query.at, sizeof t->query.at, item->stage == STAGE_DATA ? r->request.name : BACKUP_LATEST);
 	return points_select(t, &source, &item->point);
 }
 
-int survey_select_point(const struct rebuild *r, struct rebuild_item *item, const char *target)
+/* Chooses the restore point of the image or boot file @item, or marks the item as lost or blocked. */
+static void choose_file_point(const struct rebuild *r, struct rebuild_item *item)
 {
-	const struct msgpack_object *directories = unpack_key(item->object, "directories"), *key, *directory;
-	int rc = select_in_directory(r, item, target, unpack_key(directories, target));
+	struct archive_doubt doubt = {};
+	const struct archive_point *point;
+	char uuid[UUID_BYTES] = "";
 
-	/* A renamed VM's repository may have a former name. The lost cluster may have had another name for this target,
-	 * so try the former names that it recorded for all targets. */
-	for (size_t i = 0; rc < 0 && rc != -ECANCELED && !unpack_key(directories, target) &&
-			   unpack_pair(directories, i, &key, &directory);
-	     i++)
-		rc = select_in_directory(r, item, target, directory);
-	return rc;
-}
-
-int survey_search_targets(const struct rebuild *r, struct rebuild_item *item)
-{
-	const struct msgpack_object *targets = unpack_key(item->object, "targets");
-	int rc = survey_select_point(r, item, r->request.source.key.target);
-	char target[NAME_BYTES_MAX];
-
-	for (size_t i = 0; rc == PROTO_E_NOT_FOUND && unpack_str(unpack_at(targets, i), target, sizeof target); i++) {
-		if (is_defined(r, target))
-			rc = survey_select_point(r, item, target);
-		else if (!r->task->job.id[0])
-			rc = err_set(&r->task->error, -EINPROGRESS, "not checked: its target '%s' is not defined yet",
-				     target);
-	}
-	return rc;
-}
-
-/* Chooses the restore point of @item, or marks the item as lost or blocked. */
-static void choose_point(const struct rebuild *r, struct rebuild_item *item)
-{
-	int rc = survey_search_targets(r, item);
-
-	item->has_no_point = rc == PROTO_E_NOT_FOUND;
-	if (rc == PROTO_E_NOT_FOUND && unpack_count(unpack_key(item->object, "targets")) == 0)
-		survey_decide(item, REBUILD_LOST,
-			      unpack_key(item->object, "set") ? "never backed up; its set creates a new member"
-							      : "never backed up");
-	else if (rc == -EINPROGRESS && item->reason[0])
-		(void)err_wrap(&r->task->error, rc, "%s", item->reason);
-	if (rc < 0 && item->action != REBUILD_LOST)
-		survey_decide(item, rc == -EINPROGRESS ? REBUILD_RESTORE : REBUILD_BLOCKED, r->task->error.text);
+	(void)unpack_str(unpack_key(item->object, "uuid"), uuid, sizeof uuid);
+	point = archive_choose(r->archive, uuid, &doubt);
+	if (point)
+		item->point = archive_chosen(point);
+	newest_decide(r, item, &doubt);
 }
 
 /* Returns whether the boot file of the VM @item under @key, "kernel" or "initrd", is lost. */
@@ -422,7 +384,7 @@ static bool lacks_file(const struct rebuild *r, const struct rebuild_item *item,
 
 int survey_points(struct rebuild *r)
 {
-	int rc = task_call(r->task, targets_cb, r);
+	int rc = 0;
 
 	/* Boot files precede the VMs in the configuration, so a VM's files are decided before the VM. */
 	for (size_t i = 0; rc == 0 && i < r->n_items; i++) {
@@ -430,8 +392,8 @@ int survey_points(struct rebuild *r)
 
 		if (item->action != REBUILD_RESTORE)
 			continue;
-		if (unpack_key(item->object, "subject"))
-			choose_point(r, item);
+		if (unpack_key(item->object, "digest"))
+			choose_file_point(r, item);
 		else if (lacks_file(r, item, "kernel") || lacks_file(r, item, "initrd"))
 			survey_decide(item, REBUILD_LOST, "its boot files were never backed up; apply its file");
 		rc = task_sleep(r->task, 0);
@@ -494,7 +456,7 @@ static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 /* The body of the task that answers site.rebuild_plan: chooses a backup of the configuration, and surveys it. */
 static void plan_run(struct task *t)
 {
-	struct rebuild r = {t, .request.with_access = t->query.with_access};
+	struct rebuild r = {t, .request = {.with_access = t->query.with_access, .accept_loss = t->query.accepts_loss}};
 	struct chosen_point chosen = {0};
 	int rc;
 
@@ -519,7 +481,7 @@ static void plan_run(struct task *t)
 		return;
 	r.request.source = chosen.source;
 	memcpy(r.request.point, chosen.id, sizeof chosen.id);
-	if (survey_open(&r) == 0 && survey_points(&r) == 0)
+	if (survey_open(&r) == 0 && survey_targets(&r) == 0 && survey_points(&r) == 0)
 		pack_plan(&r, chosen.time, &(struct pack){.out = &t->answer});
 	else
 		t->error.code = PROTO_E_CONFLICT;

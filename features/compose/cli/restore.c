@@ -71,7 +71,9 @@ int command_stack_restore(const struct args *args, struct err *e)
 
 	if (rc == 0)
 		rc = ask_call(args, ASK_SLOW, "site.rebuild_plan",
-			      ARGS(ARG_ALL(params), ARG_STR("cluster", args->cluster)), &plan, e);
+			      ARGS(ARG_ALL(params), ARG_STR("cluster", args->cluster),
+				   ARG_IF(args->accept_data_loss, ARG_BOOL("accept_data_loss", true))),
+			      &plan, e);
 	if (rc == 0 && !args->json)
 		print_plan(plan.result);
 	if (rc == 0 && !args->dry_run)

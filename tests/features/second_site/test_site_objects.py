@@ -332,7 +332,7 @@ class Rebuild(TwoSites):
             self.assertIn("not restored", self.refused(b, "site", "rebuild", "nas", "--yes"))
             self.assertNotIn("db", vms(b))
             run(b, "site", "rebuild", "nas", "--yes", "--accept-data-loss")
-            self.assertEqual([stamp_of(b, name) for name in ("db.root", "app.moved")], ["new db.root", ""])
+            self.assertEqual([stamp_of(b, name) for name in ("db.root", "app.moved")], ["new db.root", "old app.moved"])
         b.delete("db")
         erase(b, "db.root", "app.moved")
 

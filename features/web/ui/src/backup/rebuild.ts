@@ -25,7 +25,7 @@ function planView({ time, objects, omitted, not_included }: Plan): Child {
         { title: 'Object', cell: item => `${item.kind} ${item.name}`, value: item => `${item.kind} ${item.name}`, class: 'text' },
         {
           title: 'Action', value: item => item.action, class: 'text',
-          cell: item => [item.action, h('small.detail', {}, item.reason ?? (item.time && moment(item.time)))],
+          cell: item => [item.action, h('small.detail', {}, [item.time && moment(item.time), item.reason].filter(Boolean).join('; '))],
         },
       ],
     }),
@@ -37,15 +37,16 @@ function planView({ time, objects, omitted, not_included }: Plan): Child {
 /** Uses the newest points, because the VMs' points may be newer than the configuration's. */
 export function rebuild({ target, cluster, repository }: Repository): void {
   const opened = Date.now();
-  const plan = ({ restore_access }: Doc): Query<Plan> => query(`rebuild ${opened} ${!!restore_access}`, PLAN_MAX_AGE_MS,
-    () => rpc<Plan>('site.rebuild_plan', { target, cluster, restore_access }), opened);
+  const plan = ({ restore_access, accept_data_loss }: Doc): Query<Plan> =>
+    query(`rebuild ${opened} ${!!restore_access} ${!!accept_data_loss}`, PLAN_MAX_AGE_MS,
+      () => rpc<Plan>('site.rebuild_plan', { target, cluster, restore_access, accept_data_loss }), opened);
   askFor({
     title: 'Rebuild the site', confirm: 'Rebuild',
     text: values => loaded(plan(values), planView),
     fields: () => ({
       restore_access: { type: 'boolean', description: 'also restore users, tokens and other access, even if it was revoked later' },
       instant: { type: 'boolean', description: 'start the VMs at once, and restore their disks while they run' },
-      accept_data_loss: { type: 'boolean', description: 'finish even if some objects cannot be restored' },
+      accept_data_loss: { type: 'boolean', description: 'finish even if some objects cannot be restored, and take older data where the newest is unavailable' },
     }),
     submit: async values => {
       const point = plan(values).data?.point;
