@@ -19,6 +19,7 @@ kedge_library(backup SOURCES
   destroy.c
   drill.c
   drill_stack.c
+  duties.c
   encrypted.c
   expiry.c
   export.c
@@ -27,6 +28,7 @@ kedge_library(backup SOURCES
   job.c
   keep.c
   liveness.c
+  needs.c
   opened_point.c
   operation.c
   plan.c

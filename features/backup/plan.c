@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Matches VMs and other subjects with backup policies, and decides when a backup, a verification or a drill is due.
+ * Caches the backup policies and their duties, and decides when a backup, a verification or a drill is due.
  * Each policy of a duty yields a next time, from its schedule, its window and the repository's row. The earliest
  * wins. */
 #include "features/backup/plan.h"
-#include "features/second_site/site.h"
-#include "features/backup/skipped.h"
+#include "features/backup/duties.h"
 
 #include "base/backoff.h"
-#include "store/volumes/rewinds.h"
+#include "base/codec.h"
 #include "store/database/unreadable.h"
 
 #include <errno.h>
@@ -24,9 +23,7 @@
 #define DRILL_GOAL       (15 * MINUTE)
 #define CHECK_GRACE      (2 * DAY) /* a verification or drill may have to queue behind other VMs */
 
-static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
-
-/* ---- matching ---- */
+/* ---- loading ---- */
 
 static void load_policies(struct backup_plan *plan, struct store *store)
 {
@@ -51,155 +48,6 @@ static void load_policies(struct backup_plan *plan, struct store *store)
 	}
 }
 
-static bool has_labels(const struct backup_policy_spec *policy, const struct msgpack_object *labels)
-{
-	for (size_t i = 0; i < policy->n_match_labels; i++) {
-		const struct named_text *wanted = &policy->match_labels[i];
-		char text[NAME_BYTES_MAX];
-
-		if (!unpack_str(unpack_key(labels, wanted->name), text, sizeof text) || strcmp(text, wanted->text) != 0)
-			return false;
-	}
-	return true;
-}
-
-static bool selects(const struct backup_policy_spec *policy, const char *vm, const struct msgpack_object *labels)
-{
-	for (size_t i = 0; i < policy->n_vms; i++)
-		if (strcmp(policy->vms[i], vm) == 0)
-			return true;
-	return policy->n_match_labels > 0 ? has_labels(policy, labels) : policy->n_vms == 0;
-}
-
-/* Adds @policy to the subject's duty for that policy's target, or creates the duty. Its duties begin at index
- * @first. */
-static void add_duty(struct backup_plan *plan, size_t first, const char *name, const char *uuid, size_t policy)
-{
-	const char *target = plan->policies[policy].target;
-	size_t i = first;
-
-	while (i < plan->n_duties && strcmp(plan->duties[i].key.target, target) != 0)
-		i++;
-	if (i == plan->n_duties) {
-		plan->duties = xrealloc(plan->duties, ++plan->n_duties * sizeof *plan->duties);
-		plan->duties[i] = (struct backup_duty){.key = repository_key(target, uuid)};
-		text_fit(plan->duties[i].vm, NAME_BYTES_MAX, name);
-	}
-	plan->duties[i].policies |= 1u << policy;
-}
-
-static bool includes_non_vms(const struct backup_plan *plan)
-{
-	for (size_t i = 0; i < plan->n_policies; i++)
-		if (plan->policies[i].n_include > 0)
-			return true;
-	return false;
-}
-
-static void match_included(struct backup_plan *plan, const char *what, struct backup_source source)
-{
-	for (size_t i = 0, first = plan->n_duties; i < plan->n_policies; i++)
-		if (backup_policy_includes(&plan->policies[i], what))
-			add_duty(plan, first, source.vm, source.key.uuid, i);
-}
-
-/* Returns whether the volume @v is backed up on its own. A volume in a recovery plan is, even while it is attached to a
- * VM, so that its standby stays current. */
-static bool volume_is_subject(struct store *store, const struct site_plans *sites, const struct store_volume *v)
-{
-	char member[NAME_BYTES_MAX];
-
-	site_volume_member(v->name, member);
-	if (subject_is_volume(store, v))
-		return store_site_role(store, member) == SITE_ACTIVE;
-	return !v->deleting && site_plan_of(sites, member) && store_site_role(store, member) == SITE_ACTIVE;
-}
-
-static void match_non_vms(struct backup_plan *plan, struct store *store, const struct node *node)
-{
-	size_t n;
-	const struct store_volume *volumes = node_volumes(node, &n);
-	struct site_plans sites = {0};
-	struct buf digests = {0};
-
-	(void)site_plans_refresh(&sites, store);
-	match_included(plan, "configuration", subject_of_configuration());
-	for (size_t i = 0; i < n; i++)
-		if (volume_is_subject(store, &sites, &volumes[i]) && !skipped_volume(store, &volumes[i]))
-			match_included(plan, "volumes", subject_of_volume(store, &volumes[i]));
-	store_shared_files(store, &digests);
-	for (size_t at = 0; at < digests.len; at += DIGEST_BYTES_MAX)
-		match_included(plan, "images", subject_of_image((const char *)digests.data + at));
-	buf_free(&digests);
-	site_plans_free(&sites);
-}
-
-static void match_vm(struct backup_plan *plan, struct store *store, const struct store_vm *vm, bool needs_labels)
-{
-	bool may_be_drill = strncmp(vm->spec.name, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0;
-	bool is_active = store_site_role(store, vm->spec.name) == SITE_ACTIVE;
-	const struct msgpack_object *labels;
-	size_t first = plan->n_duties;
-	struct buf spec = {0};
-	struct unpack u = {0};
-
-	if ((needs_labels || may_be_drill) && store_spec(store, "vm", vm->spec.name, &spec) && !store_unpack(&u, &spec))
-		is_active = false;
-	labels = unpack_key(u.root, "labels");
-	for (size_t i = 0; i < plan->n_policies && !(may_be_drill && unpack_key(labels, BACKUP_DRILL_LABEL)); i++) {
-		plan->labels_match |= (uint32_t)has_labels(&plan->policies[i], labels) << i;
-		if (is_active && selects(&plan->policies[i], vm->spec.name, labels))
-			add_duty(plan, first, vm->spec.name, vm->spec.uuid, i);
-	}
-	unpack_free(&u);
-	buf_free(&spec);
-}
-
-static void note_copies(struct backup_plan *plan, struct store *store, const struct node *node)
-{
-	for (size_t i = 0; i < plan->n_duties; i++) {
-		struct backup_duty *duty = &plan->duties[i];
-		const struct store_vm *vm = node_find_vm(node, duty->vm);
-		char id[VOLUME_NAME_ID];
-		size_t n;
-
-		if (subject_kind(duty->key.uuid) == SUBJECT_VOLUME) {
-			site_volume_id(store, duty->key.uuid, id);
-			duty->copied = store_volume_copied_at(store, id);
-		} else if (vm) {
-			duty->copied = store_volume_copied_at(store, node_disks(node, vm, &n)->id);
-		}
-	}
-}
-
-static void load_duties(struct backup_plan *plan, struct store *store, const struct node *node)
-{
-	size_t n_vms, n_disks, n_before = plan->n_duties;
-	const struct store_vm *vms = node_vms(node, &n_vms);
-	struct backup_duty *before = plan->duties;
-	bool needs_labels = false, is_same;
-
-	plan->duties = NULL;
-	plan->n_duties = 0;
-	plan->labels_match = 0;
-	for (size_t i = 0; i < plan->n_policies; i++)
-		needs_labels |= plan->policies[i].n_match_labels > 0;
-	for (size_t i = 0; i < n_vms && plan->n_policies > 0; i++) {
-		(void)node_disks(node, &vms[i], &n_disks);
-		if (n_disks > 0 && !vms[i].is_export)
-			match_vm(plan, store, &vms[i], needs_labels);
-	}
-	if (includes_non_vms(plan))
-		match_non_vms(plan, store, node);
-	note_copies(plan, store, node);
-	is_same = n_before == plan->n_duties;
-	for (size_t i = 0; is_same && i < n_before; i++)
-		is_same = memcmp(&before[i].key, &plan->duties[i].key, sizeof before[i].key) == 0;
-	if (!is_same)
-		plan->changed = clock_cluster();
-	free(before);
-}
-
 static bool update_stamp(struct store_stamp *known, struct store_stamp now)
 {
 	bool differs = known->count != now.count || known->latest != now.latest;
@@ -208,25 +56,44 @@ static bool update_stamp(struct store_stamp *known, struct store_stamp now)
 	return differs;
 }
 
+/* Returns whether the attachments of volumes have changed. They are in no definition, so no stamp covers them. */
+static bool update_attachments(struct backup_plan *plan, const struct node *node)
+{
+	uint64_t before = plan->attachments;
+	size_t n;
+	const struct store_volume *volumes = node_volumes(node, &n);
+
+	plan->attachments = FNV64_START;
+	for (size_t i = 0; i < n; i++) {
+		plan->attachments = fnv64(plan->attachments, volumes[i].id, strlen(volumes[i].id));
+		plan->attachments = fnv64(plan->attachments, volumes[i].vm, strlen(volumes[i].vm) + 1);
+	}
+	return plan->attachments != before;
+}
+
 void backup_plan_refresh(struct backup_plan *plan, struct store *store, const struct node *node)
 {
 	char first[1][NAME_BYTES_MAX];
+	bool is_outdated = plan->level != store_level(store);
 
 	if (plan->changes == store_changes(store))
 		return;
 	plan->changes = store_changes(store);
+	plan->level = store_level(store);
 	if ((plan->n_policies > 0 || store_resource_names(store, BACKUP_POLICY_KIND, "", first, 1) > 0) &&
 	    update_stamp(&plan->policies_stamp, store_policies_stamp(store))) {
 		load_policies(plan, store);
-		load_duties(plan, store, node);
+		is_outdated = true;
 	}
-	if (includes_non_vms(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
+	if (duties_exceed_vms(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
 		plan->configured = clock_cluster();
 		if (update_stamp(&plan->isolations_stamp, store_isolations_stamp(store)) ||
 		    store_plans_stamp(store).count > 0)
 			plan->isolated = plan->configured;
-		load_duties(plan, store, node);
+		is_outdated = true;
 	}
+	if ((duties_with_needs(plan) && update_attachments(plan, node)) || is_outdated)
+		duties_load(plan, store, node);
 	if (update_stamp(&plan->rows_stamp, store_repositories_stamp(store))) {
 		free(plan->rows);
 		plan->n_rows = store_repositories(store, &plan->rows);

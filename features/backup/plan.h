@@ -25,11 +25,13 @@ struct backup_plan {
 	struct store_repository *rows;
 	size_t n_policies, n_duties, n_rows;
 	uint32_t labels_match; /* a bit for each policy whose match-labels fit a VM with disks, even a standby */
+	uint32_t level;        /* the cluster feature level, on which the defaults of policies depend */
 	usec_t changed;        /* when this node last saw the duties change, in cluster time */
 	usec_t configured;     /* when it last saw the cluster's configuration change */
 	usec_t isolated;       /* when it last saw isolations change; with a recovery plan, equal to @configured */
 
-	uint64_t changes; /* store_changes() at the last refresh; private, like the stamps */
+	uint64_t changes;     /* store_changes() at the last refresh; private, like the stamps */
+	uint64_t attachments; /* a hash of which VM has which volume */
 	struct store_stamp policies_stamp, configuration_stamp, isolations_stamp, rows_stamp;
 };
 

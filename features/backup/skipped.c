@@ -8,9 +8,9 @@
 
 #include <string.h>
 
-/* Returns whether @v is the root disk of a container. That disk is always backed up, since it cannot be restored blank.
- * It may still have `backup: false`, which earlier releases copied from the first data disk. */
-static bool is_container_root(struct store *store, const struct store_volume *v)
+/* That disk is always backed up, since it cannot be restored blank. It may still have `backup: false`, which earlier
+ * releases copied from the first data disk. */
+bool skipped_is_container_root(struct store *store, const struct store_volume *v)
 {
 	struct buf spec = {0};
 	struct unpack u = {0};
@@ -31,7 +31,7 @@ bool skipped_volume(struct store *store, const struct store_volume *v)
 			  &is_included);
 	unpack_free(&u);
 	buf_free(&spec);
-	return !is_included && !is_container_root(store, v);
+	return !is_included && !skipped_is_container_root(store, v);
 }
 
 /* Fills in @ret with the positions and the names of those @disks that are in the bit set @set. */

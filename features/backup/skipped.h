@@ -10,6 +10,9 @@
 
 #define SKIPPED_ALL UINT32_MAX
 
+/* [loop] Returns whether @v is the root disk of a container. */
+bool skipped_is_container_root(struct store *store, const struct store_volume *v);
+
 /* [loop] Returns whether backups leave out the volume @v. They never leave out a container's root disk. */
 bool skipped_volume(struct store *store, const struct store_volume *v);
 

@@ -66,7 +66,9 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 		r->warnings += !is_critical;
 		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged") ||
 				    is(alert, "code", "backup-at-risk") || is(alert, "code", "backup-target-failing") ||
-				    is(alert, "code", "backup-policy-unmatched") || is(alert, "code", "backup-unusual");
+				    is(alert, "code", "backup-policy-unmatched") ||
+				    is(alert, "code", "backup-unusual") ||
+				    (r->has_backups && is(alert, "code", "backup-uncovered"));
 	}
 }
 
@@ -117,6 +119,9 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	memcpy(r.role, u->link.role, sizeof r.role);
 	r.delegates_identity = u->link.delegate_identity;
 	r.delegates_secrets = u->link.delegate_secrets;
+	result = uplink_read(u, "resource.list", backup_policy_kind.name, &answer);
+	r.has_backups = unpack_count(unpack_key(result, "resources")) > 0;
+	uplink_answer_free(&answer);
 	add_nodes(unpack_key(status, "nodes"), &r);
 	add_alerts(unpack_key(status, "alerts"), &r);
 	add_failover(u, status, &r);
@@ -126,9 +131,6 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 		r.vms_not_up +=
 			is(unpack_at(vms, i), "guest", "booting") || is(unpack_at(vms, i), "guest", "not-responding");
 	}
-	result = uplink_read(u, "resource.list", backup_policy_kind.name, &answer);
-	r.has_backups = unpack_count(unpack_key(result, "resources")) > 0;
-	uplink_answer_free(&answer);
 	result = uplink_read(u, "compliance.summary", NULL, &answer);
 	r.policies = number(result, "policies");
 	r.violations = number(result, "violations");

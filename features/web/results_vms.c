@@ -282,8 +282,15 @@ static const struct result_key backup[] = {
 	{0},
 };
 
+static const struct result_key uncovered[] = {
+	{"kind", "string", "vm, volume, image or secret"},
+	{"name", "string", NULL},
+	{0},
+};
+
 static const struct result_key backup_list[] = {
 	{"backups", "Backup[]", NULL},
+	{"uncovered?", "Uncovered[]", "the data that is in no backup policy, and is not disposable"},
 	{RESULT_OUTDATED},
 	{0},
 };
@@ -371,6 +378,7 @@ const struct result results_vms[] = {
 	{"NetworkOverviewList", network_overview_list, .methods = "network.list"},
 	{"Drill", .keys = drill},
 	{"Backup", .keys = backup},
+	{"Uncovered", .keys = uncovered},
 	{"BackupList", backup_list, .methods = "backup.list"},
 	{"PointHolder", .keys = point_holder},
 	{"Point", .keys = point},

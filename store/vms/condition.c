@@ -48,3 +48,11 @@ enum volume_condition store_volume_condition(struct store *s, const struct store
 		return has_attachment ? VOLUME_IS_DETACHING : VOLUME_IS_REMOVED_DISK;
 	return has_attachment ? VOLUME_IS_ATTACHED : VOLUME_IS_DISK;
 }
+
+bool store_disk_is_from_template(struct store *s, const struct store_volume *disk)
+{
+	struct store_resource vm, volume;
+
+	return store_resource(s, "vm", disk->vm, &vm) && store_resource(s, "volume", disk->name, &volume) &&
+	       volume.uid == vm.uid && !store_is_protected(s, "volume", disk->name);
+}

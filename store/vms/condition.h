@@ -33,4 +33,7 @@ enum volume_condition {
 enum vm_condition store_vm_condition(struct store *s, const struct store_vm *vm);
 enum volume_condition store_volume_condition(struct store *s, const struct store_volume *v);
 
+/* Returns whether @disk was created with its VM, as from the template of a VM set, and is not protected. */
+bool store_disk_is_from_template(struct store *s, const struct store_volume *disk);
+
 #endif

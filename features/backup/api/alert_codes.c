@@ -24,6 +24,14 @@ const struct alert_type backup_alerts[] = {
 		.resolved = "no longer has snapshots without a VM",
 		.object_kind = "vm",
 	},
+	[ALERT_BACKUP_UNCOVERED] = {
+		.code = "backup-uncovered", .severity = ALERT_WARNING,
+		.cause = "VMs, volumes, images or secrets are in no backup policy, and have had no backup for a day. "
+			 "Snapshots inside the cluster do not count. One alert names [all such data](backups.md#data-without-a-policy).",
+		.remedy = "define a backup policy without vms and match-labels, which covers everything, or set "
+			  "`backup: false` on disposable disks; `kedge backup ls` has the full list",
+		.resolved = "all data is in a backup policy, or is disposable",
+	},
 	[ALERT_BACKUP_OVERDUE] = {
 		.code = "backup-overdue", .severity = ALERT_WARNING,
 		.cause = "The VM's newest point is older than the `max-age` of its backup policy. The text gives the "

@@ -8,6 +8,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
+#include "features/backup/duties.h"
 #include "features/backup/kinds/backup_target.h"
 #include "features/backup/skipped.h"
 #include "features/backup/subject.h"
@@ -112,15 +113,6 @@ bool backup_find_problem(struct api *api, const struct store_repository *row, co
 
 /* ---- alerts ---- */
 
-/* Returns whether a policy backs up the VM or volume with this @uuid to any target. */
-static bool has_duty(const struct backup_plan *plan, const char *uuid)
-{
-	for (size_t i = 0; i < plan->n_duties; i++)
-		if (strcmp(plan->duties[i].key.uuid, uuid) == 0)
-			return true;
-	return false;
-}
-
 /* Returns whether a volume that is attached to the VM of @duty is in no backup policy, or is missing from the VM's
  * recovery plan. Describes the first such volume in @ret. Users expect a VM's attached volumes to be safe too. */
 static bool find_unprotected_volume(struct api *api, const struct backup_plan *plan, const struct backup_duty *duty,
@@ -137,9 +129,9 @@ static bool find_unprotected_volume(struct api *api, const struct backup_plan *p
 
 		if (skipped_volume(api->store, &v[i]))
 			continue;
-		if (!has_duty(plan, source.key.uuid))
+		if (!duties_cover(plan, source.key.uuid))
 			(void)err_set(ret, PROTO_E_CONFLICT,
-				      "the attached volume %s is not backed up; add `include: [volumes]` to a policy",
+				      "the attached volume %s is not backed up; add volumes to a policy's include",
 				      v[i].name);
 		else if (has_plan && !store_site_plan_listing(api->store, "volumes", v[i].name, other))
 			(void)err_set(ret, PROTO_E_CONFLICT,
@@ -234,6 +226,7 @@ void backup_health_find_alerts(struct trouble_list *l)
 	target_usage_find_alerts(l);
 	for (size_t i = 0; i < plan->n_policies; i++)
 		find_unmatched(l, &plan->policies[i], plan->labels_match & 1u << i);
+	uncovered_find_alerts(l);
 	find_at_risk(l, plan);
 	find_orphans(l, plan);
 	restoring_find_alerts(l);

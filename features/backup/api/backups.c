@@ -262,6 +262,8 @@ int method_backup_list(struct api *api, const struct msgpack_object *params, str
 		pack_row(api, &row, &plan->duties[i], &l->p);
 	}
 	pack_end(&l->p);
+	pack_key(&l->p, "uncovered");
+	uncovered_pack(api, &l->p);
 	pack_end(&l->p);
 	return 0;
 }

@@ -159,6 +159,7 @@ static void close_feature(struct api *api)
 static void free_feature(struct api *api)
 {
 	(void)backups_free(backup_state(api)->backups);
+	buf_free(&backup_state(api)->uncovered.items);
 }
 
 static bool prepare(struct api *api)

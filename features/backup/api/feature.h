@@ -9,12 +9,18 @@
 
 struct backup_feature_state {
 	struct backups *backups;
+	struct {
+		struct buf items;
+		uint64_t changes; /* of the plan from which they were found */
+		usec_t found_at;
+	} uncovered; /* the cache of uncovered.c */
 };
 
 /* The indexes of the alert types in backup_alerts[]. */
 enum {
 	ALERT_SNAPSHOTS_DEGRADED,
 	ALERT_SNAPSHOTS_ORPHANED,
+	ALERT_BACKUP_UNCOVERED,
 	ALERT_BACKUP_OVERDUE,
 	ALERT_BACKUP_DAMAGED,
 	ALERT_BACKUP_UNUSUAL,
@@ -51,6 +57,12 @@ void backup_collect(struct api *api, struct buf *out);
 void restoring_find_alerts(struct trouble_list *l);
 /* Appends the metric @absent for each volume in an instant restore: the bytes that it has yet to fetch. */
 void restoring_collect(struct api *api, struct buf *out, const struct metric *absent);
+
+/* ---- uncovered.c: data that no policy backs up ---- */
+/* Adds one alert for all data that has been without a backup and without a policy for a day. */
+void uncovered_find_alerts(struct trouble_list *l);
+/* Packs an array of all data without a policy in the caller's projects, however new it is. */
+void uncovered_pack(struct api *api, struct pack *p);
 
 /* ---- target_usage.c: the free space of backup targets ---- */
 /* Appends a struct pool_outlook to @ret for each target whose space was measured recently. This is the callback for

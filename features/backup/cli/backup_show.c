@@ -137,49 +137,21 @@ static void add_drill(struct table *t, const struct msgpack_object *drill)
 		table_cell(t, "-");
 }
 
-/* Returns whether @vm has a backup in @rows. Built-in snapshots do not count, and neither do the backups of a deleted
- * VM with the same name. */
-static bool has_backup(const struct msgpack_object *rows, const char *vm)
+/* Prints the data in @uncovered, which no policy backs up. */
+static void print_uncovered(const struct msgpack_object *uncovered)
 {
-	for (size_t i = 0; i < unpack_count(rows); i++) {
-		const struct msgpack_object *row = unpack_at(rows, i);
-		char text[CELL_BYTES];
+	const struct msgpack_object *item;
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 
-		if (strcmp(text_of(row, "vm", text, sizeof text), vm) == 0 && flag_of(row, "vm_exists") &&
-		    number_of(row, "points") > 0 &&
-		    strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) != 0)
-			return true;
-	}
-	return false;
-}
-
-/* Prints the VMs that have disks but no backup. It finds them through their volumes, since other VMs need no backup. */
-static void print_unprotected(const struct args *args, const struct msgpack_object *rows)
-{
-	struct rpc_answer answer = {0};
-	const struct msgpack_object *volume;
-	json_t *listed = json_object();
-	struct err e = {0};
-	int rc = ask_call(args, ASK_READ, "volume.list", NULL, &answer, &e);
-
-	if (rc < 0)
-		print_warning("cannot list the VMs without a backup: %s", e.text);
-	for (size_t i = 0; rc == 0 && (volume = unpack_at(unpack_key(answer.result, "volumes"), i)); i++) {
-		char vm[NAME_BYTES_MAX];
-
-		if (!*text_of(volume, "vm", vm, sizeof vm) || json_object_get(listed, vm) || has_backup(rows, vm))
-			continue;
-		(void)printf("%s%s", json_object_size(listed) ? ", " : "\nVMs without a backup by this cluster: ", vm);
-		CHECK(json_object_set_new(listed, vm, json_true()) == 0);
-	}
-	if (json_object_size(listed) > 0)
+	for (size_t i = 0; (item = unpack_at(uncovered, i)); i++)
+		(void)printf("%s%s %s", i ? ", " : "\nIn no backup policy: ", text_of(item, "kind", kind, sizeof kind),
+			     text_of(item, "name", name, sizeof name));
+	if (unpack_count(uncovered) > 0)
 		(void)putchar('\n');
-	json_decref(listed);
-	rpc_free(&answer);
 }
 
-/* Prints one line for each repository of this cluster. A terminal also gets the free space of the targets, and the VMs
- * without a backup. */
+/* Prints one line for each repository of this cluster. A terminal also gets the free space of the targets, and the data
+ * without a policy. */
 static int list_summary(const struct args *args, struct err *e)
 {
 	static const char *const titles[] = {"VM",     "TARGET",   "POINTS",     "NEWEST", "NEXT",
@@ -211,7 +183,7 @@ static int list_summary(const struct args *args, struct err *e)
 	}
 	if (rc > 0 && isatty(STDOUT_FILENO)) {
 		backup_print_spaces(args);
-		print_unprotected(args, rows);
+		print_uncovered(unpack_key(answer.result, "uncovered"));
 	}
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;

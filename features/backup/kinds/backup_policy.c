@@ -26,10 +26,10 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	struct calendar calendar;
 	struct err e = {0};
 
-	if (known != p->n_include)
+	if (known != p->n_include && !(p->n_include == 1 && backup_policy_includes(p, "none")))
 		return mistake_set(m, unpack_key(root, "include"),
-				   "include may list configuration, volumes and images, each once");
-	if (p->n_include > 0 && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
+				   "include may list configuration, volumes and images, each once, or only none");
+	if (known > 0 && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
 		return mistake_set(m, unpack_key(root, "include"),
 				   "only VMs have snapshots; omit include, or use another target");
 	if (calendar_parse_window(p->window, &calendar, &e) < 0)
@@ -85,8 +85,10 @@ static const struct field fields[] = {
 	 .example = "[web, db]"},
 	{"match-labels", "also back up the VMs that have all of these labels", MAP(match_labels), .in_specs = true,
 	 .example = "{tier: gold}"},
-	{"include", "also back up any of: configuration, volumes (those without a VM), images", NAMES(include),
-	 .in_specs = true, .example = "[configuration, volumes, images]"},
+	{"include",
+	 "back up all of these, besides what the VMs need: configuration, volumes (those without a VM), images; if "
+	 "omitted, a policy for all VMs has all three; [none] backs up only the VMs",
+	 NAMES(include), .in_specs = true, .example = "[configuration, volumes]"},
 	{"interval", "time between points, unless there is a schedule", DURATION(interval), .min = USEC_PER_SEC,
 	 .max = 366 * DAY, .preset = "1h", .instead = "schedule", .in_specs = true, .is_column = true},
 	{"schedule", "days, times and a time zone (UTC if omitted), instead of interval", TEXT(schedule),

@@ -5,6 +5,7 @@
 #include "features/load_balancers/api/services.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
+#include "store/vms/condition.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -178,14 +179,9 @@ uint32_t member_next_number(struct api *api, const char *set, uint32_t last)
 	return last;
 }
 
-/* A disk that was created by the same entry as its VM came from the template. */
 bool member_disk_is_disposable(struct api *api, const struct vm_set_spec *set, const struct store_volume *disk)
 {
-	struct store_resource member, volume;
-
-	return !set->keep_disks && store_resource(api->store, "vm", disk->vm, &member) &&
-	       store_resource(api->store, "volume", disk->name, &volume) && volume.uid == member.uid &&
-	       !store_is_protected(api->store, "volume", disk->name);
+	return !set->keep_disks && store_disk_is_from_template(api->store, disk);
 }
 
 void member_add_deletion(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm, struct change *c)

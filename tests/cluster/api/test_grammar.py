@@ -131,8 +131,9 @@ class WithCluster(harness.ClusterCase):
         self.c.apply(1, "kind: vm\nname: bare\nmemory: 64MiB\nrun: false\n"
                         "disks: [{name: a, size: 1MiB, replicas: 1}, {name: b, size: 1MiB, replicas: 1}]\n")
         self.addCleanup(self.do, "vm rm bare")
-        self.assertEqual(self.on_terminal("backup ls").partition("VMs without a backup")[2].count("bare"), 1)
-        self.assertNotIn("bare", self.do("backup ls") + self.on_terminal("backup ls --json"))
+        self.assertEqual(self.on_terminal("backup ls").partition("In no backup policy")[2].count("bare"), 1)
+        self.assertNotIn("bare", self.do("backup ls"))
+        self.assertIn({"kind": "vm", "name": "bare"}, json.loads(self.on_terminal("backup ls --json"))["uncovered"])
 
     def test_every_field_is_an_option(self):
         for kind, fields in kinds().items():

@@ -53,7 +53,7 @@ class Features(harness.ClusterCase):
     def test_what_leaves_an_attachment_behind_is_an_alert(self) -> None:
         c, nas = self.c, pathlib.Path(self.c.root, "nas")
         nas.mkdir()
-        policy = {"kind": "backup-policy", "name": "nightly", "target": "nas", "vms": ["saved"]}
+        policy = {"kind": "backup-policy", "name": "nightly", "target": "nas", "vms": ["saved"], "include": ["none"]}
         plan = {"kind": "recovery-plan", "name": "pair", "target": "nas", "vms": ["saved"],
                 "peer": "00000000-0000-4000-8000-000000000000"}
 

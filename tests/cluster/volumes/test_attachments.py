@@ -127,7 +127,7 @@ class Rules(test_projects.Case):
     def test_backups_treat_it_as_a_volume(self) -> None:
         c, nas = self.c, pathlib.Path(self.c.root, "nas")
         nas.mkdir()
-        policy = {"kind": "backup-policy", "name": "nightly", "target": "nas", "vms": ["saved"]}
+        policy = {"kind": "backup-policy", "name": "nightly", "target": "nas", "vms": ["saved"], "include": ["none"]}
         c.apply(1, text_of(worker("saved"), volume("saved-data"),
                            {"kind": "backup-target", "name": "nas", "type": "directory", "path": str(nas)}, policy))
         attach(c, "saved-data", "saved")

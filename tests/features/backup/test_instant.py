@@ -337,7 +337,8 @@ class Pin(Case):
             original.call("zero", offset, 8 * MIB)
         original.disconnect()
         run(self.owner, "backup", "run", "till")
-        self.owner.apply(None, "{kind: backup-policy, name: all, target: bucket, interval: 1m, keep: {last: 1}}")
+        self.owner.apply(None, "{kind: backup-policy, name: all, target: bucket, interval: 1m, keep: {last: 1},"
+                               " include: [none]}")
 
     def begin_waiting(self, reason: str, *command: str) -> str:
         def has_tried() -> bool:

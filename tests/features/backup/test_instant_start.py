@@ -154,7 +154,7 @@ class Unhelpful(Case):
             return " ".join(a["text"] for a in self.c.status(None)["alerts"] if a["code"] == "backup-at-risk")
         self.store.hook = refuse
         os.unlink(*self.files("lookup"))
-        self.c.apply(None, "{kind: backup-policy, name: all, target: bucket}")
+        self.c.apply(None, "{kind: backup-policy, name: all, target: bucket, include: [none]}")
         self.assertIn("instant restore", str(self.c.kedge(None, "backup", "run", "till")))
         self.c.wait_for(lambda: "instant restore" in risks(), PATIENCE_S, "the alert")
         self.store.reset()

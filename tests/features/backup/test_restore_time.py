@@ -83,7 +83,8 @@ class Drills(Case):
         run(c, "backup", "run", "shop")
         self.assertNotIn("warning", c.kedge(1, "backup", "drill", "shop", "--console", "count=1", timeout=300))
         self.assertRegex(run(c, "backup", "ls"), r"in \d+\.\d s \(goal 900 s\)")
-        c.apply(1, "{kind: backup-policy, name: all, target: bucket, drill: {interval: 7d, console: count, goal: 1s}}")
+        c.apply(1, "{kind: backup-policy, name: all, target: bucket, include: [none],"
+                   " drill: {interval: 7d, console: count, goal: 1s}}")
         c.wait_for(lambda: c.kedge(1, "backup", "ls")["backups"][0]["drill"]["goal_ms"] == 1000, 30, "it applies")
         self.store.hook = lambda method, name: time.sleep(name.endswith("/config"))
         self.assertIn("its goal is 1 s", c.kedge(1, "backup", "drill", "shop", timeout=300)["warning"])

@@ -141,7 +141,7 @@ class Site(wizard_case.Wizards, test_ui.UiCase):
         directory = tempfile.mkdtemp(dir=self.c.root)
         os.chmod(directory, 0o777)
         self.c.apply(1, "{kind: backup-target, name: nas, type: directory, path: %s}\n---\n"
-                        "{kind: backup-policy, name: slow, target: nas, bandwidth: 64KiB}" % directory)
+                        "{kind: backup-policy, name: slow, target: nas, include: [none], bandwidth: 64KiB}" % directory)
         b.shows("Scheduled backup till", "button.tasks")
         b.click(selector="button.tasks")
         b.shows("Scheduled backup till running", ".tray")

@@ -9,7 +9,7 @@
 
 /* Stores a policy for snapshots without the default of hold-unusual. It has no effect there, but release 0.12 would put
  * snapshots on hold, and refuse changes of the policy. */
-static int validate(struct plan *plan, struct mistake *)
+static void omit_hold(struct plan *plan)
 {
 	const struct backup_policy_spec *spec = plan->spec;
 	const struct msgpack_object *stored, *key, *value;
@@ -19,7 +19,7 @@ static int validate(struct plan *plan, struct mistake *)
 	struct unpack u;
 
 	if (!spec->hold_unusual || !store_target_is_builtin(spec->target))
-		return 0;
+		return;
 	stored = kind_open(&u, &plan->packed);
 	pack_map(&p);
 	for (size_t i = 0; unpack_pair(stored, i, &key, &value); i++) {
@@ -32,6 +32,15 @@ static int validate(struct plan *plan, struct mistake *)
 	unpack_free(&u);
 	buf_free(&plan->packed);
 	plan->packed = packed;
+}
+
+static int validate(struct plan *plan, struct mistake *)
+{
+	if (backup_policy_includes(plan->spec, "none") && plan->level < FEATURE_BACKUP_COVERAGE) {
+		plan->level = FEATURE_BACKUP_COVERAGE;
+		plan->feature = "include: [none]";
+	}
+	omit_hold(plan);
 	return 0;
 }
 

@@ -22,7 +22,9 @@ import { objectPage, resourceTable } from './resources';
 
 const RECENT_JOBS = 3;
 /** The table shows the alerts of single VMs. */
-const GENERAL_ALERTS = ['backup-key-not-exported', 'backup-target-failing', 'backup-target-filling', 'backup-target-recycling', 'backup-policy-unmatched'];
+const GENERAL_ALERTS = [
+  'backup-uncovered', 'backup-key-not-exported', 'backup-target-failing', 'backup-target-filling', 'backup-target-recycling', 'backup-policy-unmatched',
+];
 
 function frame(section: string, lead: string, actions: Child): Child {
   return heading({ title: title(section), lead, actions });
@@ -133,7 +135,7 @@ function timing({ schedule, interval }: Doc): string {
 function policyWording(policy: Resource): Record<string, Child> {
   const { spec } = policy, include = (spec.include ?? []) as string[], drill = spec.drill as Doc | undefined;
   return {
-    vms: selection(policy), 'match-labels': false, include: include.length > 0 && `the VMs, and also ${include.join(', ')}`,
+    vms: selection(policy), 'match-labels': false, include: include.length > 0 && include.join(', '),
     schedule: timing(spec), interval: false, keep: retention(policy), 'max-age': spec['max-age'] === '0s' ? 'automatic' : undefined,
     drill: drill ? `${timing(drill)}; waits ${drill.timeout} for ${drill.console ? `“${drill.console}” on the console` : 'the guest agent'}` : 'none',
   };

@@ -22,10 +22,6 @@ const STORAGE: Option[] = [
 ];
 const EXISTING: Option = ['existing', 'Existing target', 'Add a schedule to it'];
 const DAYS: Option[] = [['daily', 'Every day'], ['Mon-Fri', 'Monday to Friday'], ['Sun', 'Every Sunday'], ['hourly', 'Every hour']];
-const INCLUDES: Option[] = [
-  ['configuration', 'the cluster’s configuration', 'Needed to rebuild the site after the loss of all nodes.'],
-  ['volumes', 'volumes without a VM'], ['images', 'images and ISO files'],
-];
 const RETENTIONS: Record<string, Doc> = {
   'A week': { daily: 7 }, 'A month': { daily: 7, weekly: 5 }, 'A year': { daily: 7, weekly: 5, monthly: 12 },
 };
@@ -137,7 +133,7 @@ function* selectionQuestions(answers: Answers, vm: string | undefined): Question
   yield 'VMs';
   yield {
     name: 'scope', label: 'What to back up', type: 'cards', initial: vm ? 'names' : 'all',
-    options: [['all', 'All VMs', 'Including future ones'], ['label', 'By label', 'Whichever VMs have it'], ['names', 'Selected VMs', 'A fixed list']],
+    options: [['all', 'All VMs', 'And the rest of the site'], ['label', 'By label', 'Whichever VMs have it'], ['names', 'Selected VMs', 'A fixed list']],
   };
   if (answers.scope === 'names') {
     yield { name: 'vms', label: 'VMs', type: 'checks', options: optionsOf(selected({})), initial: vm, about: /^vms(\.|$)/ };
@@ -152,7 +148,6 @@ function* selectionQuestions(answers: Answers, vm: string | undefined): Question
 
 function* protectionQuestions(answers: Answers): Questions {
   const initial = answers.scope === 'all' ? YES : '';
-  for (const [name, text, help] of INCLUDES) yield { name, label: `Include ${text}`, type: 'check', initial, help };
   yield {
     name: 'hold', label: 'Watch for ransomware', type: 'check', initial: YES, about: /^hold-unusual$/,
     help: 'An unusual backup raises an alert, and all earlier ones are kept.',
@@ -179,18 +174,13 @@ function storageDocuments(answers: Answers): Doc[] {
   return [...secret ? [secret] : [], { kind: 'backup-target', name, type, path, url: urlOf(answers), prefix, region, account, secret: secret?.name, key }];
 }
 
-function included(answers: Answers): Option[] {
-  return INCLUDES.filter(([name]) => answers[name]);
-}
-
 function policyDocument(answers: Answers): Doc {
   const { name, target, existing, vms, label, days, time, zone, retention = '', freeze, hold, drill, console } = answers;
-  const include = included(answers).map(([part]) => part);
   const [key = '', ...value] = label?.split('=') ?? [];
   return {
     kind: 'backup-policy', name, target: target ?? existing, vms: linesOf(vms), 'match-labels': label && { [key]: value.join('=') },
     ...time ? { schedule: `${days} at ${time}, ${zone}` } : { interval: '1h' },
-    keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] }, ...include.length > 0 && { include }, freeze: freeze && true,
+    keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] }, freeze: freeze && true,
     'hold-unusual': Boolean(hold), drill: drill && { interval: '7d', console },
   };
 }
@@ -201,7 +191,7 @@ function review(answers: Answers): Review {
     summary: [
       ['Storage', answers.existing ?? answers.path ?? urlOf(answers)], ['Schedule', String(policy.schedule ?? 'every hour')],
       ['Keeps', keepText(policy.keep as Doc)], ['VMs', answers.vms ? listText(names) : `${answers.label ?? 'all'} (now ${listText(names)})`],
-      ['Also', included(answers).map(([, text]) => text).join(', ')], ['Drills', answers.drill ? 'every week' : 'none'],
+      ['Drills', answers.drill ? 'every week' : 'none'],
       ['Ransomware', answers.hold ? 'an unusual backup holds the earlier ones' : 'not watched for'],
     ],
     definition: { documents: [...storageDocuments(answers), policy] },
