@@ -2,6 +2,7 @@
  * The first entry of a new cluster. `kedge init` leaves a mark; the first start makes a one-node raft group, logs the
  * cluster's identity and its first node in one entry, and removes the mark. Any crash on the way begins again. */
 #include "agent/agent.h"
+#include "base/cluster_name.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -31,7 +32,7 @@ static void read_name(const struct agent *agent, char ret[NAME_BYTES_MAX])
 	char path[PATH_BYTES_MAX + 16], *line, *save = NULL;
 	struct buf mark = {0};
 
-	(void)snprintf(ret, NAME_BYTES_MAX, "kedge");
+	(void)snprintf(ret, NAME_BYTES_MAX, CLUSTER_NAME_DEFAULT);
 	mark_path(agent, path);
 	if (file_read(path, MARK_BYTES_MAX, &mark, NULL) < 0)
 		return;

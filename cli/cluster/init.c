@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge init: a new cluster's CA, its first node, its first administrator. */
 #include "cli/client/node_find.h"
+#include "base/cluster_name.h"
 #include "cli/cluster/service.h"
 #include "cli/output/wording.h"
 #include "base/storage/storage.h"
@@ -106,7 +107,7 @@ static int finish(const struct args *args, const struct node_found *found, const
 
 static int make_node(const struct args *args, struct founding *f, struct err *e)
 {
-	const char *cluster_name = args->cluster ? args->cluster : "kedge";
+	const char *cluster_name = args->cluster ? args->cluster : CLUSTER_NAME_DEFAULT;
 	const struct node_files files = {.dir = args->dir,
 					 .name = args->name,
 					 .listen = args->listen,

@@ -6,11 +6,13 @@
 #include "features/audit/internal.h"
 
 #include "agent/service/service.h"
+#include "base/cluster_name.h"
 #include "features/audit/kinds/audit_target.h"
 #include "features/audit/worker/syslog.h"
 #include "proto/resource/resource.h"
 #include "store/database/unreadable.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,6 +50,7 @@ struct target {
 
 	struct audit_target_spec spec;
 	char path[PATH_BYTES_MAX + 2 * NAME_BYTES_MAX];
+	char host[2 * NAME_BYTES_MAX], cluster_id[NAME_BYTES_MAX];
 	bool is_loaded;
 	struct segment cursors[STREAMS], ends[STREAMS];
 	int rc;
@@ -80,24 +83,27 @@ static void save_position(const struct target *t)
 	(void)file_replace(t->path, &position, sizeof position, 0600, NULL); /* at worst, entries are sent again */
 }
 
-/* RFC 5424, with the octet counting of RFC 6587. */
+/* Appends a message of RFC 5424 for each line, framed as in RFC 6587. A counted message also ends with a newline, so a
+ * server that expects plain lines still separates the entries. */
 static void add_messages(const struct target *t, enum stream stream, struct message_bin lines, struct buf *ret)
 {
 	int priority = 8 * FACILITY + (stream == STREAM_REFUSALS ? SEVERITY_WARN : SEVERITY_NOTICE);
+	bool is_counted = strcmp(t->spec.framing, "newline") != 0;
 	struct message_bin line;
 	struct entry e;
 
 	while (entry_next_line(&lines, &line)) {
-		char header[256];
+		char header[512];
 		int n;
 
 		if (!entry_parse(line, &e))
 			continue;
-		n = snprintf(header, sizeof header, "<%d>1 %.*s %s kedge - %s - ", priority, (int)e.text[AUDIT_TIME].n,
-			     (const char *)e.text[AUDIT_TIME].p, t->audit->config.name,
+		n = snprintf(header, sizeof header, "<%d>1 %.*s %s kedge %s %s - ", priority, (int)e.text[AUDIT_TIME].n,
+			     (const char *)e.text[AUDIT_TIME].p, t->host, t->cluster_id,
 			     stream == STREAM_REFUSALS ? "refusals" : "actions");
-		buf_printf(ret, "%zu %s", (size_t)n + line.n, header);
-		buf_append(ret, line.p, line.n);
+		if (is_counted)
+			buf_printf(ret, "%zu ", (size_t)n + line.n + strlen("\n"));
+		buf_printf(ret, "%s%.*s\n", header, (int)line.n, (const char *)line.p);
 	}
 }
 
@@ -241,6 +247,21 @@ static void drop(struct target **at, bool is_deleted)
 		release(t);
 }
 
+/* Sets the sender of @t's messages. The host name is NODE.CLUSTER, because servers sort their files by it. */
+static void name_sender(struct target *t)
+{
+	struct store_cluster cluster = {0};
+	char name[NAME_BYTES_MAX];
+
+	store_cluster(t->audit->config.store, &cluster);
+	cluster_name_outside(cluster.name, cluster.cluster, name);
+	for (char *c = name; *c; c++)
+		if (!isalnum((unsigned char)*c) && *c != '.')
+			*c = '-';
+	(void)snprintf(t->host, sizeof t->host, "%.63s.%s", t->audit->config.name, name);
+	text_fit(t->cluster_id, sizeof t->cluster_id, cluster.cluster);
+}
+
 static void add(struct audit *a, const char *name)
 {
 	struct target *t = xcalloc(1, sizeof *t);
@@ -249,6 +270,7 @@ static void add(struct audit *a, const char *name)
 
 	t->audit = a;
 	t->work.data = t;
+	name_sender(t);
 	text_fit(t->name, sizeof t->name, name);
 	(void)snprintf(t->path, sizeof t->path, "%s/forwarded-%s", a->dir, t->name);
 	(void)store_resource(a->config.store, AUDIT_TARGET_KIND, name, &t->row);

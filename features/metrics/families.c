@@ -146,7 +146,9 @@ static void put_cluster(struct out *o, const struct view *v)
 	static const char *const severities[] = {"warning", "critical"};
 	size_t counts[ARRAY_LEN(severities)] = {0};
 
-	put_series(o, M_cluster_info, "", LABELS(v->cluster, o->lines ? v->nodes[v->self].name : NULL), 1);
+	put_series(o, M_cluster_info, "", LABELS(v->cluster, v->cluster_id, o->lines ? v->nodes[v->self].name : NULL),
+		   1);
+	put(o, M_push_interval_seconds, NULL, v->push_interval ? metric_seconds(v->push_interval) : NAN);
 	put(o, M_cluster_feature_level, NULL, v->level);
 	put(o, M_quorum, NULL, v->has_quorum);
 	put(o, M_raft_term, NULL, (double)v->term);

@@ -6,7 +6,8 @@
 /* X(name without "kedge_", type, help, labels...). After a change, run `unit_metrics --write`. */
 /* clang-format off */
 #define FAMILIES(X) \
-	X(cluster_info, gauge, "Always 1. Names the cluster and, except with remote write, the exporting node.", "name", "node") \
+	X(cluster_info, gauge, "Always 1. Names the cluster and, except with remote write, the exporting node.", "name", "id", "node") \
+	X(push_interval_seconds, gauge, "The time between pushes. Only with remote write.", NULL) \
 	X(cluster_feature_level, gauge, "The cluster feature level.", NULL) \
 	X(quorum, gauge, "1 if the exporting node is in contact with a leader that has a majority.", NULL) \
 	X(raft_term, gauge, "The current Raft term. It rises with each election.", NULL) \

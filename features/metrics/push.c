@@ -166,6 +166,7 @@ static void push_begin(struct task *task)
 
 	view_take(task->m, &t->view);
 	view_take_alerts(task->m, &t->view);
+	t->view.push_interval = t->spec.interval;
 	if (t->is_sending && t->spec.secret[0])
 		load_secret(task->m->config.store, t->spec.secret, &t->secret);
 	if (clock_boottime() >= t->token_until)

@@ -3,6 +3,7 @@
 #include "features/metrics/internal.h"
 #include "agent/api/alerts/silences.h"
 #include "agent/service/service.h"
+#include "base/cluster_name.h"
 #include "features/metrics/waits.h"
 
 #include <math.h>
@@ -119,7 +120,8 @@ void view_take(struct metrics *m, struct view *ret)
 			     .level = store_level(m->config.store),
 			     .wall = clock_cluster()};
 	ret->leader = ret->has_quorum ? raft.leader : 0;
-	memcpy(ret->cluster, cluster.name, sizeof ret->cluster);
+	cluster_name_outside(cluster.name, cluster.cluster, ret->cluster);
+	text_fit(ret->cluster_id, sizeof ret->cluster_id, cluster.cluster);
 	take_nodes(m, &raft, ret);
 	take_shortfalls(m, ret);
 	take_vms(m, ret);

@@ -73,12 +73,13 @@ struct view_certificate {
 };
 
 struct view {
-	char cluster[NAME_BYTES_MAX];
+	char cluster[NAME_BYTES_MAX], cluster_id[NAME_BYTES_MAX];
 	node_id_t self, leader;
 	bool has_quorum, is_shut_down, is_rebooting;
 	uint64_t term, failovers, state_bytes;
 	uint32_t level;
 	usec_t wall;
+	usec_t push_interval; /* 0: the view is not pushed */
 	size_t n_nodes, n_vms, n_volumes, n_alerts;
 	struct view_node *nodes;     /* indexed by ID, from 1 to @n_nodes; entry 0 is empty */
 	struct view_vm *vms;         /* by name */

@@ -267,6 +267,7 @@ void notice_text(const struct notice *n, const struct notification_spec *to, str
 		print_content(n, &text);
 	clock_format(n->time, time, sizeof time);
 	buf_printf(&text, "\nSent by node %s at %s for the notification %s.\n", n->node, time, to->name);
+	buf_printf(&text, "Cluster: %s (%s)\n", n->cluster, n->cluster_id);
 	if (n->status == NOTICE_TEST)
 		print_link(n, &text);
 	buf_append(&text, "", 1);
@@ -323,6 +324,7 @@ void notice_pack(const struct notice *n, const struct notification_spec *to, str
 	pack_kv_str(p, "severity", notice_severity(n));
 	pack_kv_bool(p, "reminder", n->is_reminder);
 	pack_kv_str(p, "cluster", n->cluster);
+	pack_kv_str(p, "cluster_id", n->cluster_id);
 	pack_kv_str(p, "node", n->node);
 	pack_kv_str(p, "notification", to->name);
 	pack_time(p, "time", n->time);

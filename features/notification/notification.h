@@ -56,7 +56,7 @@ struct notice {
 	bool is_of_quorum; /* about the sender's quorum instead of the cluster's alerts */
 	bool is_reminder;
 	bool is_aftermath; /* a cause has ended, and nothing but its consequences is new */
-	const char *cluster, *node;
+	const char *cluster, *cluster_id, *node;
 	const char *web; /* the address of the web UI */
 	usec_t time;
 	struct notice_alerts firing, resolved;

@@ -12,6 +12,7 @@ struct audit_target_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char url[320];
+	char framing[16];
 	char ca[FIELD_LINES_BYTES_MAX + 1];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;

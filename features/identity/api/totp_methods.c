@@ -4,6 +4,7 @@
 
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/dry_run.h"
+#include "base/cluster_name.h"
 #include "base/codec.h"
 #include "features/identity/api/users.h"
 
@@ -40,13 +41,15 @@ static void pack_offer(struct api *api, const char *user, struct pack *p)
 {
 	char secret[TOTP_SECRET_BYTES_MAX];
 	struct store_cluster cluster = {0};
+	char name[NAME_BYTES_MAX];
 	struct buf uri = {0};
 
 	store_cluster(api->store, &cluster);
+	cluster_name_outside(cluster.name, cluster.cluster, name);
 	totp_secret_new(secret);
 	buf_printf(&uri, "otpauth://totp/Kedge:");
 	percent_append(user, PERCENT_COMPONENT, &uri);
-	buf_printf(&uri, "@%.63s?secret=%s&issuer=Kedge", cluster.name, secret);
+	buf_printf(&uri, "@%.63s?secret=%s&issuer=Kedge", name, secret);
 	buf_append(&uri, "", 1);
 	pack_kv_str(p, "secret", secret);
 	pack_kv_str(p, "uri", (const char *)uri.data);

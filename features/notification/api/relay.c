@@ -4,6 +4,7 @@
  * twice, as after any timeout. */
 #include "features/notification/api/relay.h"
 
+#include "base/cluster_name.h"
 #include "features/notification/api/feature.h"
 
 #include <stdio.h>
@@ -170,12 +171,14 @@ struct sending *relay_send(struct api *api, node_id_t via, const struct notifica
 	const struct delivery_request request = {
 		api->loop, jobs_settings(api->jobs), to, secret, token, &notice, finish, s};
 	struct store_cluster cluster;
-	char web[ADDRESS_BYTES_MAX + NAME_BYTES_MAX];
+	char web[ADDRESS_BYTES_MAX + NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 
 	find_web(api, !notice.is_of_quorum, web, sizeof web);
 	notice.web = to->link[0] ? to->link : web;
 	store_cluster(api->store, &cluster);
-	notice.cluster = cluster.name;
+	cluster_name_outside(cluster.name, cluster.cluster, name);
+	notice.cluster = name;
+	notice.cluster_id = cluster.cluster;
 	notice.node = api->name;
 	notice.time = clock_cluster();
 	kind_load_secret(api, secret_kind.name, to->secret, "value", secret, FIELD_LINES_BYTES_MAX + 1);

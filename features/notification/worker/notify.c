@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "base/date.h"
+#include "features/notification/worker/mail.h"
 #include "features/notification/worker/notify.h"
 #include "net/http/http.h"
 
@@ -119,13 +120,10 @@ static void compose(const struct worker_notify *n, const struct curl_slist *reci
 	for (const struct curl_slist *r = recipients; r; r = r->next)
 		buf_printf(ret, " %s%s\r\n", r->data, r->next ? "," : "");
 	buf_printf(ret, "Subject: %s\r\nMessage-ID: <%s%s>\r\n", n->subject, id, domain ? domain : "@localhost");
-	buf_printf(ret, "Auto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\n"
-			"Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n\r\n");
-	for (size_t i = 0; i < body->len; i++) {
-		if (body->data[i] == '\n')
-			buf_append(ret, "\r", 1);
-		buf_append(ret, &body->data[i], 1);
-	}
+	buf_printf(ret,
+		   "Auto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\n"
+		   "Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n");
+	mail_encode(body, ret);
 }
 
 #define SET(option, value) HTTP_SET(curl, option, value)
@@ -133,7 +131,11 @@ static void compose(const struct worker_notify *n, const struct curl_slist *reci
 /* [jobs] proxy is not used: HTTP proxies usually refuse the mail ports. */
 static void configure(CURL *curl, const struct worker_notify *n, const char *token)
 {
-	SET(URL, n->url);
+	struct buf url = {0};
+
+	mail_url_with_greeting(n->url, n->from, &url);
+	SET(URL, (char *)url.data);
+	buf_free(&url);
 	SET(USE_SSL, (long)(n->starttls ? CURLUSESSL_ALL : CURLUSESSL_NONE));
 	SET(MAIL_FROM, n->from);
 	SET(MAIL_RCPT_ALLLOWFAILS, (long)!n->needs_all_recipients);

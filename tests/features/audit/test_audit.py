@@ -438,7 +438,7 @@ RSYSLOG = """global(processInternalMessages="on" workDirectory="{root}"
        defaultNetstreamDriverKeyFile="{root}/server.key")
 module(load="imtcp" {options})
 input(type="imtcp" address="127.0.0.1" port="{port}" ruleset="audit")
-template(name="line" type="string" string="%pri-text% %hostname% %app-name% %msgid% %msg%\\n")
+template(name="line" type="string" string="%pri-text% %hostname% %app-name% %procid% %msgid% %msg%\\n")
 ruleset(name="audit") {{ action(type="omfile" file="{root}/received" template="line") }}
 action(type="omfile" file="{root}/rsyslog.log")
 """
@@ -488,8 +488,9 @@ class Syslog(AuditCase):
         self.assertIn("logs", self.wait(lambda: self.alerts("audit-forward-failing"), "the alert is raised")[0]["text"])
         self.start_server()
         self.wait_complete(b"vm/forged")
+        sender = "n1.kedge-{0:.8} kedge {0}".format(self.c.status()["id"]).encode()
         self.assertEqual(set(self.received().values()),
-                         {b"audit.notice n1 kedge actions", b"audit.warning n1 kedge refusals"})
+                         {b"audit.notice %s actions" % sender, b"audit.warning %s refusals" % sender})
         self.wait(lambda: self.files(1, "forwarded-logs"), "the node knows that the server has the first entry")
         self.server.send_signal(signal.SIGSTOP)
         self.change(1, "while-hung")
@@ -502,6 +503,20 @@ class Syslog(AuditCase):
         self.start_server()
         self.wait_complete(b"still-hung")
         self.assertEqual(read(self.c.root + "/received").splitlines().count(first), 1, "the position was saved")
+
+    def test_a_server_that_expects_lines_gets_one_entry_in_each(self):
+        for fields in ({}, {"framing": "newline"}):
+            with socket.create_server(("127.0.0.1", self.port)) as server:
+                server.settimeout(WAIT_S)
+                self.define("tcp", **fields)
+                with server.accept()[0] as connection, connection.makefile("rb") as stream:
+                    lines = stream.readlines()
+                self.c.command(1, "delete", "audit-target", "logs")
+            self.assertTrue(lines)
+            for line in lines:
+                count, message, entry = re.fullmatch(rb"(\d+ )?(<\d+>1 (?:\S+ ){6}(\{.*\})\n)", line).groups()
+                self.assertEqual(count, None if fields else b"%d " % len(message))
+                self.assertIn(entry, self.stored(1).splitlines())
 
     def unread(self):
         sockets = subprocess.check_output(["ss", "-Htn", "sport", "=", str(self.port)], text=True)

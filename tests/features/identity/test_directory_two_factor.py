@@ -174,7 +174,7 @@ class Directory(harness.ClusterCase):
         b.log_in("finn@kedge.test", PASSWORD)
         picture = b.wait(lambda: b.find("svg.qr"), "the QR code is shown")
         account, app = authenticator.scan(picture.screenshot_as_png, self.c.root + "/qr.png")
-        self.assertEqual(account, "Kedge:finn%40kedge.test@" + self.c.status()["cluster"])
+        self.assertEqual(account, "Kedge:finn%40kedge.test@kedge-" + self.c.status()["id"][:8])
         b.fill("totp", app.wrong_code())
         b.click("Log in")
         b.shows("Wrong code")

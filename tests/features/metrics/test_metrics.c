@@ -355,6 +355,7 @@ static void only_known_values_are_exported(void **)
 	struct view_volume volume = {.id = "1", .name = "data", .primary = 1, .report.measured = MEASURED_TOTALS};
 	struct view_vm vm = {.name = "web", .owner = 3};
 	struct view v = {.cluster = "a\"b\\",
+			 .cluster_id = "c1",
 			 .self = 1,
 			 .has_quorum = true,
 			 .n_nodes = 3,
@@ -372,7 +373,7 @@ static void only_known_values_are_exported(void **)
 	view_write_text(&v, &text);
 	buf_append(&text, "", 1);
 	lines = (const char *)text.data;
-	assert_non_null(strstr(lines, "kedge_cluster_info{name=\"a\\\"b\\\\\",node=\"n1\"} 1\n"));
+	assert_non_null(strstr(lines, "kedge_cluster_info{name=\"a\\\"b\\\\\",id=\"c1\",node=\"n1\"} 1\n"));
 	assert_non_null(strstr(lines, "lag_bytes{volume=\"data\",node=\"n2\"} 1099511627776\n"));
 	assert_null(strstr(lines, "lag_bytes{volume=\"data\",node=\"n3\"}"));
 	assert_null(strstr(lines, "kedge_vm_up"));

@@ -4,6 +4,7 @@
 import base64
 import json
 import os
+import socket
 import ssl
 import urllib.parse
 
@@ -25,6 +26,12 @@ class Exchange(test_notifications.Mailbox):
         sent = base64.b64decode(args[1]) if args[1:] else await server.challenge_auth("")
         is_valid = sent == b"user=shop@example.com\1auth=Bearer " + b"t" * 300 + b"\1\1"
         return AuthResult(success=is_valid, handled=False, message=None if is_valid else "535 5.7.3 unsuccessful")
+
+
+class Strict(test_notifications.Mailbox):
+    async def handle_DATA(self, server, session, envelope):
+        self.greeting, self.raw = session.host_name, envelope.content
+        return await super().handle_DATA(server, session, envelope)
 
 
 class Receivers(harness.ClusterCase):
@@ -102,8 +109,34 @@ class Receivers(harness.ClusterCase):
             done = self.send(url=server.url + "/hidden-path?sig=abcdefgh", user="me", secret="key")
         self.assertIn("status 400: Unknown name at *, *, Basic *", done.stderr)
 
-    def exchange(self):
-        context, box = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), Exchange()
+    def test_every_format_names_a_cluster_that_has_no_name(self):
+        cluster_id = self.c.status()["id"]
+        name = "kedge-" + cluster_id[:8]
+        for field in ("url", "heartbeat"):
+            message = json.loads(self.receive(field=field).body)
+            self.assertEqual((message["cluster"], message["cluster_id"]), (name, cluster_id))
+        for service in ("teams", "slack", "google-chat", "ntfy"):
+            request = self.receive(format=service)
+            self.assertIn("[%s] test" % name, request.headers["X-Title"] or request.body.decode())
+            self.assertIn(cluster_id, request.body.decode())
+        self.assertEqual(self.receive(body='"{{cluster}}"').body.decode(), '"%s"' % name)
+
+    def test_a_strict_mail_server(self):
+        """RFC 5321, sections 4.1.1.1 and 4.5.3.1.6, and RFC 2045, section 6.7"""
+        box, mail = self.exchange(Strict)
+        link, label = "https://shop.example.com/" + "x=41" * 50, "Köln =3D " + "ü" * 20
+        self.assertEqual(self.send(**mail, link=link, labels={"x": label}).stderr, "")
+        self.assertRegex(box.greeting, r"^%s(\.[\w-]+)+$" % socket.gethostname().partition(".")[0].replace("_", "-"))
+        for line in box.raw.partition(b"\r\n\r\n")[2].split(b"\r\n"):
+            self.assertRegex(line, rb"^([ -~]{0,75}[!-~])?\Z")
+        (_, message), = box.mails
+        self.assertEqual(message["Subject"], "[kedge-%.8s] test from node n1" % self.c.status()["id"])
+        self.assertEqual(message.get_content().splitlines()[-2:], ["Details: %s/#/" % link, "x: " + label])
+        self.send(**{**mail, "url": mail["url"] + "/relay.example.org"})
+        self.assertEqual(box.greeting, "relay.example.org")
+
+    def exchange(self, mailbox=Exchange):
+        context, box = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), mailbox()
         context.load_cert_chain(*self.identity)
         server = Controller(box, hostname="127.0.0.1", port=harness.free_port(1), ready_timeout=60, tls_context=context,
                             server_hostname="mail", auth_required=True,
