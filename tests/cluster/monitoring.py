@@ -11,16 +11,34 @@ import secrets
 import subprocess
 import tempfile
 import threading
+import unittest
 import urllib.parse
 
 import harness
 
 DEPLOY = os.path.join(harness.ROOT, "deploy", "monitoring")
+SERVERS = pathlib.Path(harness.ROOT, "build/servers/prometheus")
+needs_prometheus_3 = unittest.skipUnless((SERVERS / "installed").exists(),
+                                         "Prometheus 3 is missing: run tests/install-servers.sh")
 
 
-def promtool(*args, text=None):
-    done = subprocess.run(["promtool", *args], input=text, capture_output=True, text=True, check=False)
+def promtool(*args, text=None, program="promtool"):
+    done = subprocess.run([program, *args], input=text, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def replay(series, checks, every="15s", rules=(DEPLOY + "/rules.yml",), program="promtool"):
+    """Evaluates @rules over @series, which maps names to promtool's values. Each of @checks is a time in seconds, an
+    expression, and its result as {labels: value}."""
+    test = {"interval": every, "input_series": [{"series": k, "values": v} for k, v in series.items()],
+            "promql_expr_test": [{"eval_time": "%ds" % time, "expr": expression,
+                                  "exp_samples": [{"labels": k, "value": v} for k, v in expected.items()]}
+                                 for time, expression, expected in checks]}
+    with tempfile.NamedTemporaryFile("w") as f:
+        json.dump({"rule_files": list(rules), "evaluation_interval": every, "tests": [test],
+                   "group_eval_order": ["kedge", "kedge-hourly"]}, f)
+        f.flush()
+        promtool("test", "rules", f.name, program=program)
 
 
 def shipped(name):
@@ -38,14 +56,14 @@ def exported(c, i):
 class Prometheus:
     """@inside is the prefix of a command that runs in its network."""
 
-    def __init__(self, case, files=None, inside=()):
+    def __init__(self, case, files=None, inside=(), program="prometheus"):
         self.inside = list(inside)
         self.dir = tempfile.mkdtemp(dir=case.c.root)
         for name, text in (files or {"prometheus.yml": "{}"}).items():
             pathlib.Path(self.dir, name).write_text(text, encoding="utf-8")
         with open(self.dir + "/log", "wb") as log:
             process = subprocess.Popen(
-                [*self.inside, "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
+                [*self.inside, program, "--config.file=prometheus.yml", "--storage.tsdb.path=data",
                  "--web.listen-address=127.0.0.1:0", "--web.enable-remote-write-receiver"],
                 cwd=self.dir, stdout=log, stderr=log)
         case.addCleanup(process.wait)
@@ -55,7 +73,7 @@ class Prometheus:
 
     def _listens_at(self):
         with open(self.dir + "/log", encoding="utf-8") as f:
-            return re.search(r'"Listening on" address=(\S+)', f.read()).group(1)
+            return re.search(r'"Listening on".* address=(\S+)', f.read()).group(1)
 
     def get(self, path, **parameters):
         url = "http://%s/api/v1/%s?%s" % (self.address, path, urllib.parse.urlencode(parameters))

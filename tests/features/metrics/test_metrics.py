@@ -5,7 +5,6 @@ import base64
 import glob
 import json
 import math
-import os
 import pathlib
 import re
 import shutil
@@ -51,7 +50,7 @@ class Failover(harness.ClusterCase):
         c = self.c
         config = monitoring.shipped("prometheus.yml").replace("10.0.0.", "10.77.0.").replace("15s", "5s")
         return monitoring.Prometheus(self, inside=self.in_hub(), files={
-            "prometheus.yml": config, "rules.yml": monitoring.shipped("rules.yml"),
+            "prometheus.yml": config.replace('"localhost:9093"', ""), "rules.yml": monitoring.shipped("rules.yml"),
             "kedge.token": c.command(1, "user", "token", "prometheus", "--role", "viewer").stdout,
             "kedge-ca.crt": pathlib.Path(c.node(1).dir, "pki/ca.crt").read_text(encoding="utf-8")})
 
@@ -304,10 +303,6 @@ class WithoutGuests(harness.ClusterCase):
                            (("history", "node", "n1", "401d"), 2), (("history", "node", "n1", "0s"), 2),
                            (("history", "node", "n1", "soon"), 2), (("failovers", "none"), 3)):
             self.assertEqual(self.c.command(1, *args, check=False).returncode, code, args)
-
-    def test_rules(self):
-        monitoring.promtool("check", "rules", monitoring.DEPLOY + "/rules.yml")
-        monitoring.promtool("test", "rules", os.path.dirname(os.path.abspath(__file__)) + "/monitoring_rules.yml")
 
 
 if __name__ == "__main__":

@@ -1,28 +1,78 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What panels of the dashboard show for given series, according to promtool."""
+"""What panels of the dashboards show for given series, according to promtool."""
 import json
-import subprocess
-import tempfile
+import re
 import unittest
 
 import harness
 import monitoring
 
+PANELS = json.loads(monitoring.shipped("dashboard.json"))["panels"]
+NEWEST = 'backup_last_point_timestamp_seconds{vm="%s",target="%s",'
+
+
+def query_of(panel: dict) -> str:
+    return panel["targets"][0]["expr"].replace("$cluster", "c").replace("$__range", "1h")
+
 
 class Panels(unittest.TestCase):
     def check(self, title: str, series: dict[str, int], expected: dict[str, int]) -> None:
-        (panel,) = (p for p in json.loads(monitoring.shipped("dashboard.json"))["panels"] if p["title"] == title)
-        test = {"interval": "1m",
-                "input_series": [{"series": name.replace("{", '{cluster="c",'), "values": f"{value}x10"}
-                                 for name, value in series.items()],
-                "promql_expr_test": [{"expr": panel["targets"][0]["expr"].replace("$cluster", "c"), "eval_time": "10m",
-                                      "exp_samples": [{"labels": k, "value": v} for k, v in expected.items()]}]}
-        with tempfile.NamedTemporaryFile("w") as f:
-            json.dump({"tests": [test]}, f)
-            f.flush()
-            done = subprocess.run(["promtool", "test", "rules", f.name], capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        (panel,) = (p for p in PANELS if p["title"] == title)
+        series = {"kedge_quorum{}": 1, **series}
+        monitoring.replay({name.replace("{", '{cluster="c",'): f"{value}x10" for name, value in series.items()},
+                          [(600, query_of(panel), expected)], every="1m", rules=())
+
+    def test_only_graphs_show_old_data_or_that_of_a_minority(self) -> None:
+        """Each metric has one series. The last push is at 600 s, and Prometheus serves it until 900 s."""
+        panels = [p for p in PANELS if p["type"] not in ("row", "timeseries")]
+        queries = ["group(%s)" % query_of(panel) for panel in panels]
+        series = {name + '{cluster="c",month="current"}': "1+1x10" if "recorded" in name else "1x10"
+                  for query in queries for name in re.findall(r"kedge_\w+", query) if "push_interval" not in name}
+        monitoring.replay(series, [(time, query, expected) for query in queries
+                                   for time, expected in ((660, {"{}": 1}), (670, {}))], every="1m", rules=())
+        series['kedge_quorum{cluster="c",month="current"}'] = "0x10"
+        monitoring.replay(series, [(600, query_of(panels[0]), {"{}": 0}), *((600, query, {}) for query in queries[1:])],
+                          every="1m", rules=())
+
+    def test_a_site_without_vms_has_none_down(self) -> None:
+        self.check("VMs down", {}, {"{}": 0})
+        self.check("VMs down", {'kedge_vm_wanted{vm="state unknown"}': 1}, {})
+
+    def test_rates_span_several_pushes(self) -> None:
+        self.assertEqual({target.get("interval") for panel in PANELS for target in panel.get("targets", [])
+                          if "$__rate_interval" in target["expr"]}, {"1m"})
+
+    def test_all_sites(self) -> None:
+        series = {'up{cluster="never",job="kedge"}': "0x40"}
+
+        def site(name: str, values: str = "1x40", answer: str = "yes", critical: int = 0, warning: int = 0) -> None:
+            count = values.partition("x")[2]
+            series['kedge_quorum{cluster="%s"}' % name] = values
+            for metric, value in {'node_failover{node="n1",answer="yes",': 1,
+                                  'node_failover{node="n2",answer="%s",' % answer: 1,
+                                  'alerts{severity="critical",': critical, 'alerts{severity="warning",': warning,
+                                  'vm_wanted{vm="a",': 1, 'vm_wanted{vm="b",': 1, 'vm_wanted{vm="c",': 1,
+                                  NEWEST % ("a", "nas"): 100, NEWEST % ("a", "old"): 1, NEWEST % ("b", "nas"): 500,
+                                  NEWEST % ("c", "builtin"): 590, NEWEST % ("deleted", "nas"): 1}.items():
+                series['kedge_%scluster="%s"}' % (metric, name)] = f"{value}x{count}"
+
+        site("dead", "1x32")
+        site("minority", "0x40")
+        site("critical", critical=1, warning=2)
+        site("warning", warning=2)
+        site("single", answer="no")
+        site("well")
+        _ = -1  # stands for NaN
+        rows = {"never": (5, _, _, _, _, _, _, _), "dead": (5, 120, _, _, _, _, _, _),
+                "minority": (4, 0, 0, _, _, _, _, _), "critical": (3, 0, 1, 0, 1, 2, 500, 1),
+                "warning": (2, 0, 1, 0, 0, 2, 500, 1), "single": (1, 0, 1, 2, 0, 0, 500, 1),
+                "well": (0, 0, 1, 0, 0, 0, 500, 1)}
+        (table,) = json.loads(monitoring.shipped("sites.json"))["panels"]
+        monitoring.replay(series, [(600, "({0}) >= 0 or {1} * group by (cluster) ({0})".format(target["expr"], _),
+                                    {'{cluster="%s"}' % name: value for name, value in zip(rows, column, strict=True)})
+                                   for target, column in zip(table["targets"], zip(*rows.values(), strict=True),
+                                                             strict=True)])
 
     def test_a_stopped_vm_is_not_down(self) -> None:
         series = {f'kedge_vm_{metric}{{vm="{vm}"}}': value
