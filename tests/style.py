@@ -84,6 +84,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
                                                    "mask", "notify", "spawn", "utf16")] + [
     "proto/call.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
     "net/leased.h", "net/validity.h", "store/volumes/rewinds.h", "base/container_names.h",
+    "base/cluster_name.h",
     "net/records.h", "store/database/background.h", "store/volumes/copy.h", "store/volumes/doubts.h", "store/vms/patching.h", "store/database/unreadable.h",
     "store/volumes/absent.h", "store/vms/attachments.h", "store/vms/deleted.h", "store/volumes/rollback.h", "store/database/trial.h",
     "store/vms/rename.h", "base/calendar.h", "proto/effects.h",

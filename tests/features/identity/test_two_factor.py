@@ -143,7 +143,7 @@ class OneNode(Case):
                 self.assertEqual(command.wait(DEADLINE), 0)
             finally:
                 command.kill()
-        self.assertEqual(account, "Kedge:%s@%s" % (name, self.c.status()["cluster"]))
+        self.assertEqual(account, "Kedge:%s@kedge-%.8s" % (name, self.c.status()["id"]))
         session = self.log_in(name, totp=app.code())
         self.assertRegex(self.c.command(1, "user", "ls").stdout, r"TOTP(?s:.*)\n%s .*(yes|true)" % name)
         self.assertIn("loses two-factor", self.c.command(1, "user", "reset-totp", name, "--dry-run").stdout)

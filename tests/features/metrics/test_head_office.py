@@ -20,6 +20,7 @@ REMEDIES = {"node-down n3": "Run `kedge status` for the cause and the remedy.",
             "no metrics": "The site is unreachable or without power. With remote write, it may also have lost its "
                           "quorum, or its clock may be slow. If the site was closed or renamed, retire it as "
                           "rules.yml describes."}
+STATES = ("OK", "Failover at risk", "Warning", "Critical", "No quorum", "No contact")
 
 
 def firing(site, severity, what):
@@ -105,6 +106,13 @@ class HeadOffice(unittest.TestCase):
         def wait_values(expression, values):
             self.c.wait_for(lambda: prometheus.values(expression) == values, 120, expression, poll=2)
 
+        def wait_states(*states):
+            """Those of both sites in the table of all sites."""
+            query = json.loads(monitoring.shipped("sites.json"))["panels"][0]["targets"][0]["expr"]
+            for name, state in zip((scraped, pushed), states, strict=True):
+                wait_values('(%s) and on (cluster) kedge:last_contact_timestamp_seconds{cluster="%s"}' % (query, name),
+                            [STATES.index(state)])
+
         def kill(i):
             for site in sites:
                 site.kill_node(i)
@@ -115,18 +123,23 @@ class HeadOffice(unittest.TestCase):
         wait_values('kedge_push_interval_seconds{cluster="%s"}' % pushed, [30])
         (token,) = self.c.kedge(1, "user-token", "ls")["resources"]
         self.assertGreater(token["status"]["valid_until"], token["spec"]["expires"], "a scrape has renewed it")
+        wait_states("OK", "OK")
         kill(3)
         self.expect(firing(scraped, "warning", "node-down n3"), firing(pushed, "warning", "node-down n3"))
+        wait_states("Warning", "Warning")
         kill(2)
         self.expect(firing(scraped, "critical", "no quorum"), firing(pushed, "critical", "no metrics"))
+        wait_states("No quorum", "No contact")
         kill(1)
         self.expect(firing(scraped, "critical", "no metrics"))
+        wait_states("No contact", "No contact")
         for site in sites:
             for i in (1, 2, 3):
                 site.start(i)
         self.expect(resolved(scraped, "no metrics"), resolved(scraped, "no quorum"), resolved(scraped, "node-down n3"),
                     resolved(pushed, "no metrics"), resolved(pushed, "node-down n3"))
         wait_values("ALERTS", [])
+        wait_states("OK", "OK")
         self.assertEqual(self.mails, [])
         self.assertEqual({rule["health"] for rule in prometheus.get("rules")["groups"][0]["rules"]}, {"ok"})
 
