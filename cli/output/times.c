@@ -21,9 +21,9 @@ struct typed {
 	struct tm tm;
 	usec_t fraction;
 	long offset; /* seconds */
-	bool has_date, has_zone;
+	bool has_date, has_zone, is_month;
 	bool could_be_utc; /* a date in digits without a zone, which a script may have taken from UTC output */
-	enum { NO_TIME, MINUTES, SECONDS, FRACTION } precision;
+	enum { NO_TIME, HOURS, MINUTES, SECONDS, FRACTION } precision;
 };
 
 /* ---- showing ---- */
@@ -100,6 +100,7 @@ static bool read_date(const char **at, struct typed *t)
 	if (!read_number(&p, 4, 4, 9999, &year) || !skip(&p, "-") || !read_number(&p, 1, 2, 12, &month) ||
 	    (*p && !(skip(&p, "-") && read_number(&p, 1, 2, 31, &day))))
 		return false;
+	t->is_month = p - *at <= (int)strlen("2026-03");
 	checked = t->tm = (struct tm){.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
 	if (year < 1970 || timegm(&checked) < 0 || checked.tm_mon != month - 1)
 		return false;
@@ -109,11 +110,12 @@ static bool read_date(const char **at, struct typed *t)
 
 static bool read_time_of_day(const char **at, struct typed *t)
 {
-	t->precision = MINUTES;
+	t->precision = HOURS;
 	if (!read_number(at, 1, 2, 23, &t->tm.tm_hour))
 		return false;
 	if (!skip(at, ":"))
 		return t->has_date;
+	t->precision = MINUTES;
 	if (!read_number(at, 2, 2, 59, &t->tm.tm_min))
 		return false;
 	if (!skip(at, ":"))
@@ -232,10 +234,23 @@ static int check_zone(const char *given, const struct typed *t, struct err *e)
 		       given, minutes < 0 ? '-' : '+', labs(minutes) / 60, labs(minutes) % 60, given);
 }
 
-/* Without a colon, it may be a snapshot's name, which only the cluster can tell. */
+/* A day or an hour includes all of its points, so it becomes its last minute. */
 static bool parse_point(const char *given, struct typed *ret)
 {
-	return given && strchr(given, ':') && parse(given, clock_wall(), ret);
+	if (!given || !parse(given, clock_wall(), ret) || ret->is_month)
+		return false;
+	if (ret->precision == NO_TIME)
+		ret->tm.tm_hour = 23;
+	if (ret->precision < MINUTES) {
+		ret->tm.tm_min = 59;
+		ret->precision = MINUTES;
+	}
+	return true;
+}
+
+bool time_may_be_name(const char *given)
+{
+	return parse_point(given, &(struct typed){0}) && name_is_valid(given);
 }
 
 int time_check_point(const char *given, struct err *e)

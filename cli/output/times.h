@@ -15,10 +15,13 @@ struct args;
 /* If @text is a UTC time and the output is a terminal, replace it by the local time with its offset. Returns @text. */
 char *time_localize(char *text, size_t size);
 
+/* Whether @given, which may be NULL, is both a time and a valid name, as a date is. */
+bool time_may_be_name(const char *given);
+
 /* Refuse the selector of a restore point, which may be NULL, if it is a time whose zone is in doubt. */
 [[nodiscard]] int time_check_point(const char *given, struct err *e);
 
-/* @given in UTC and with its precision, if it has a time of day; else @given itself, which may be a name or NULL. */
+/* @given in UTC, if it is a time; a day or an hour becomes its last minute. Else @given itself, which may be NULL. */
 const char *time_in_utc(const char *given, char ret[TIME_BYTES]);
 
 /* For a time to come: a time of day is the next such one, and a duration means that much later. */

@@ -164,7 +164,7 @@ static const struct command audit_commands[] = {
 	 "Prints the last 50 entries of all nodes, or up to 1000 with --limit. Needs no quorum. The filters:\n"
 	 "  --user NAME  --source ADDRESS  --node NODE  --outcome ok|denied|ERROR\n"
 	 "  --action PREFIX  --object PART  --credential TYPE/ID  --since TIME  --before TIME\n"
-	 "A time is in UTC, such as 2026-03-01T08:00Z, or a duration before now.\n"
+	 "TIME is as for `kedge events`.\n"
 	 "  kedge audit ls --object vm/web --since 7d",
 	 "--user --source --node --outcome --action --object --credential --since --before --limit", 0,
 	 command_audit_ls},

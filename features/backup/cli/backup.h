@@ -59,6 +59,10 @@ int command_backup_ls(const struct args *args, struct err *e);
 /* Runs `kedge snapshot ls`, which lists the snapshots of one VM, or of all. */
 int command_snapshot_ls(const struct args *args, struct err *e);
 
+/* Sets @ret if @at could be a time, but is the name of a snapshot of @vm. @where has the options --target and
+ * --cluster. */
+[[nodiscard]] int backup_names_snapshot(const struct args *where, const char *vm, const char *at, bool *ret,
+					struct err *e);
 /* Calls backup.points with the options --target and --cluster, and prints its warnings. @vm and @at may be NULL. */
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e);
 

@@ -15,17 +15,36 @@
 
 #define VOLUME_PREFIX "volume:"
 
+static int call_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
+{
+	return ask_call(args, ASK_READ, "backup.points",
+			ARGS(ARG_STR("name", vm), ARG_STR("at", at), ARG_STR("target", option_value(args, "--target")),
+			     ARG_STR("cluster", args->cluster)),
+			ret, e);
+}
+
+int backup_names_snapshot(const struct args *where, const char *vm, const char *at, bool *ret, struct err *e)
+{
+	const struct msgpack_object *point;
+	struct rpc_answer all = {0};
+	char name[NAME_BYTES_MAX];
+	int rc = time_may_be_name(at) ? call_points(where, vm, NULL, &all, e) : 0;
+
+	for (size_t i = 0; (point = unpack_at(unpack_key(all.result, "points"), i)); i++)
+		*ret |= strcmp(text_of(point, "snapshot", name, sizeof name), at) == 0;
+	rpc_free(&all);
+	return rc;
+}
+
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
 	char utc[TIME_BYTES];
-	int rc = time_check_point(at, e);
+	bool is_name = false;
+	int rc;
 
-	if (rc < 0)
-		return rc;
-	rc = ask_call(args, ASK_READ, "backup.points",
-		      ARGS(ARG_STR("name", vm), ARG_STR("at", time_in_utc(at, utc)),
-			   ARG_STR("target", option_value(args, "--target")), ARG_STR("cluster", args->cluster)),
-		      ret, e);
+	if (backup_names_snapshot(args, vm, at, &is_name, e) < 0 || (!is_name && time_check_point(at, e) < 0))
+		return e->code;
+	rc = call_points(args, vm, is_name ? at : time_in_utc(at, utc), ret, e);
 	backup_print_warnings(ret->result);
 	return rc;
 }

@@ -5,6 +5,7 @@
 
 #include "cli/objects/job.h"
 #include "cli/output/times.h"
+#include "features/backup/cli/backup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -149,14 +150,12 @@ int command_stack_drill(const struct args *args, struct err *e)
 
 static int ask_point(const struct args *args, const char *target, struct step *step, struct err *e)
 {
-	char utc[TIME_BYTES];
+	struct args where = *args;
 	int rc;
 
+	CHECK(option_set(&where, "--target", target));
 	rpc_free(&step->points);
-	rc = ask_call(args, ASK_READ, "backup.points",
-		      ARGS(ARG_STR("name", step->vm), ARG_STR("at", time_in_utc(args->words[1], utc)),
-			   ARG_STR("target", target)),
-		      &step->points, e);
+	rc = backup_ask_points(&where, step->vm, args->words[1], &step->points, e);
 	step->point = unpack_at(unpack_key(step->points.result, "points"), 0);
 	return rc;
 }
@@ -167,8 +166,6 @@ static int find_point(const struct args *args, struct step *step, struct err *e)
 	const char *target = option_value(args, "--target");
 	char name[NAME_BYTES_MAX];
 
-	if (time_check_point(args->words[1], e) < 0)
-		return e->code;
 	if (!target && ask_point(args, BUILTIN, step, &(struct err){0}) == 0 &&
 	    strcmp(text_of(step->point, "snapshot", name, sizeof name), args->words[1]) == 0)
 		return 0;

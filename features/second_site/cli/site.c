@@ -68,23 +68,51 @@ static int ask_spec(const struct args *args, struct rpc_answer *ret, struct err 
 
 /* ---- earlier backups (--at) ---- */
 
-/* Returns the value of --at, with a time converted to UTC. */
-static const char *at_of(const struct args *args, char buffer[TIME_BYTES])
+/* Sets @ret if --at could be a time, but names a snapshot of one of the standbys. */
+static int find_named_snapshot(const struct args *args, bool *ret, struct err *e)
 {
-	return time_in_utc(option_value(args, "--at"), buffer);
+	char subject[NAME_BYTES_MAX], target[NAME_BYTES_MAX], peer[NAME_BYTES_MAX];
+	struct rpc_answer here = {0}, plan = {0};
+	const struct msgpack_object *row;
+	struct args where = *args;
+	int rc = ask_plan(args, &here, e) < 0 ? e->code : ask_spec(args, &plan, e);
+
+	CHECK(option_set(&where, "--target",
+			 text_of(unpack_key(plan.result, "spec"), "target", target, sizeof target)));
+	where.cluster = text_of(unpack_key(plan.result, "spec"), "peer", peer, sizeof peer);
+	for (size_t i = 0; rc == 0 && !*ret && (row = row_at(&here, i)); i++)
+		if (row_is_listed(args, row) && !row_has(row, "state", "active"))
+			rc = backup_names_snapshot(&where, row_subject(row, subject), option_value(args, "--at"), ret,
+						   e);
+	rpc_free(&plan);
+	rpc_free(&here);
+	return rc;
+}
+
+/* Replaces a time in --at by its UTC form, which is kept in @utc. */
+static int resolve_at(struct args *args, char utc[TIME_BYTES], struct err *e)
+{
+	const char *at = option_value(args, "--at");
+	bool is_name = false;
+
+	if ((time_may_be_name(at) && find_named_snapshot(args, &is_name, e) < 0) ||
+	    (!is_name && time_check_point(at, e) < 0))
+		return e->code;
+	if (at && !is_name)
+		CHECK(option_set(args, "--at", time_in_utc(at, utc)));
+	return 0;
 }
 
 /* Looks up the backup that --at selects for the member @row, and describes it or the error in @ret. */
 static void describe_point(const struct args *args, const struct msgpack_object *spec, const struct msgpack_object *row,
 			   char *ret, size_t size)
 {
-	char subject[NAME_BYTES_MAX], target[NAME_BYTES_MAX], peer[NAME_BYTES_MAX], utc[TIME_BYTES], id[CELL_BYTES],
-		time[32];
+	char subject[NAME_BYTES_MAX], target[NAME_BYTES_MAX], peer[NAME_BYTES_MAX], id[CELL_BYTES], time[32];
 	const struct msgpack_object *point;
 	struct rpc_answer answer = {0};
 	struct err e = {0};
 	int rc = ask_call(args, ASK_READ, "backup.points",
-			  ARGS(ARG_STR("name", row_subject(row, subject)), ARG_STR("at", at_of(args, utc)),
+			  ARGS(ARG_STR("name", row_subject(row, subject)), ARG_STR("at", option_value(args, "--at")),
 			       ARG_STR("target", text_of(spec, "target", target, sizeof target)),
 			       ARG_STR("cluster", text_of(spec, "peer", peer, sizeof peer))),
 			  &answer, &e);
@@ -143,11 +171,10 @@ static int ask_step(const struct args *args, enum ask_mode mode, const char *met
 	const struct arg *failover = ARGS(ARG_BOOL("unplanned", option_flag(args, "--unplanned")),
 					  ARG_BOOL("skip_sync", option_flag(args, "--skip-sync")),
 					  ARG_BOOL("keep_local", option_flag(args, "--keep-local")));
-	char utc[TIME_BYTES];
 
 	return ask_call(args, mode, method,
 			ARGS(ARG_STR("name", args->words[0]), ARG_STR("adopt", option_value(args, "--adopt")),
-			     ARG_STR("at", at_of(args, utc)),
+			     ARG_STR("at", option_value(args, "--at")),
 			     ARG_IF(strcmp(method, "site.failover") == 0, ARG_ALL(failover)),
 			     ARG_IF(option_flag(args, "--no-start") && is_last, ARG_BOOL("no_start", true))),
 			ret, e);
@@ -212,7 +239,7 @@ static int check_options(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "--at reads the point from the target; remove --skip-sync");
 	if (option_flag(args, "--no-start") && option_flag(args, "--end-test"))
 		return err_set(e, PROTO_E_INVALID, "--end-test starts nothing; remove --no-start");
-	return time_check_point(option_value(args, "--at"), e);
+	return 0;
 }
 
 /* Returns true for the dry run of a failback. The real command would begin with a sync, which may reveal that the other
@@ -471,12 +498,13 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 			      : run_steps(args, &there, gives_way, e);
 }
 
-int command_site_failover(const struct args *args, struct err *e)
+int command_site_failover(const struct args *given, struct err *e)
 {
-	int rc = check_options(args, e);
+	struct args copy = *given, *args = &copy;
+	char utc[TIME_BYTES];
 
-	if (rc < 0)
-		return rc;
+	if (check_options(args, e) < 0 || resolve_at(args, utc, e) < 0)
+		return e->code;
 	if (option_flag(args, "--test") && args->previews)
 		return preview(args, &(struct args){0}, false, false, e);
 	if (option_flag(args, "--test"))

@@ -73,6 +73,28 @@ class Typed(harness.ClusterCase):
                                ("2099-03-01T08:05+05:45", ZONE.key)):
                 self.assertNotRegex(self.piped(line % time, zone).stderr, "ambiguous|usage|unknown", line)
 
+    def test_a_date_is_the_local_day_unless_a_snapshot_has_that_name(self):
+        def rollback(at):
+            master, slave = pty.openpty()
+            self.addCleanup(os.close, master)
+            self.addCleanup(os.close, slave)
+            return subprocess.run([KEDGE, "--dir", self.c.node(1).dir, "snapshot", "rollback", "saved", at, "--dry-run"],
+                                  stdout=slave, stderr=subprocess.PIPE, text=True, env={**os.environ, "TZ": zone},
+                                  check=False, timeout=60)
+
+        self.c.apply(1, stand_ins.text_of(stand_ins.vm("saved", disks=[stand_ins.disk("root", replicas=1)], run=False)))
+        self.addCleanup(self.c.command, 1, "vm", "erase", "saved", "--after", "0", "--snapshots", "--yes")
+        self.c.wait_for(lambda: self.c.command(1, "snapshot", "create", "saved", "2001-01-01"), 60, "a snapshot")
+        taken = datetime.datetime.fromisoformat(self.c.kedge(1, "snapshot", "ls", "saved")["snapshots"][0]["time"])
+        zone = "Etc/GMT+12" if taken.hour < 12 else "Etc/GMT-14"  # whose date differs from that in UTC
+        local = taken.astimezone(zoneinfo.ZoneInfo(zone))
+        for form, step, time in ("%F", DAY, local), ("%FT%H", HOUR, local), ("%F%:z", DAY, local), ("%FZ", DAY, taken):
+            self.assertEqual(rollback(f"{time:{form}}").returncode, 0, form)
+            self.assertIn("no point as old", rollback(f"{time - step:{form}}").stderr, form)
+        self.assertIn("ambiguous", self.piped(f"snapshot rollback saved {local:%F} --dry-run", zone).stderr)
+        self.assertEqual(self.piped("snapshot rollback saved 2001-01-01 --dry-run", zone).returncode, 0)
+        self.assertIn("ambiguous", self.piped("site rebuild nas --at 2026-03-01").stderr)
+
     def test_a_period_in_a_pipe_is_shown_if_its_zone_matters(self):
         self.assertIn("from 2026-03-01T00:00:00+05:45", self.piped("events --since 2026-03-01").stderr)
         self.assertEqual(self.piped("events --since 2026-03-01", "UTC").stderr, "")
