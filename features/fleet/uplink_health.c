@@ -63,7 +63,8 @@ static struct verdict judge(const struct msgpack_object *object, const char *res
 	(void)unpack_str(unpack_key(health, "reason"), v.reason, sizeof v.reason);
 	(void)unpack_u64(unpack_key(health, "revision"), &in_effect);
 	(void)unpack_u64(unpack_key(object, "revision"), &revision);
-	if (strcmp(needs, "repair") == 0)
+	/* One site's NAS that is switched off must not stop the rollout for all others. */
+	if (strcmp(needs, "repair") == 0 && strcmp(v.kind, "backup-target") != 0)
 		v.rank = RANK_FAILED;
 	else if (strcmp(needs, "restart") == 0 && strcmp(v.kind, "vm") == 0 &&
 		 may_gain(&v, in_effect != revision, restarted))

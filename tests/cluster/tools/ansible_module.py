@@ -93,7 +93,7 @@ class Ansible(Case):
         self.assertFalse(self.resource(gone, state="absent")["changed"])
 
     def test_every_kind(self):
-        self.assertTrue(self.resource(kind_samples.HOLDERS)["changed"])
+        self.assertTrue(self.resource(kind_samples.HOLDERS, wait=False)["changed"])
         for document in kind_samples.documents(self.c, "sample"):
             with self.subTest(document["kind"]):
                 updated = {**document, "description": "updated"}

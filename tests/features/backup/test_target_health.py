@@ -19,8 +19,12 @@ class Tested(unittest.TestCase):
             self.assertIn(c.kedge(1, "backup-target", "show", "nas")["health"]["state"], ("progressing", state))
             done = c.command(1, "wait", "backup-target", "nas", check=False, timeout=120)
             self.assertEqual(done.returncode == 0, state == "ready", done.stderr)
+            done = c.command(1, "apply", "-f", "-", "--wait", text=test_backups.target_yaml("too", str(path)),
+                             check=False, timeout=120)
+            self.assertEqual(done.returncode == 0, state == "ready", done.stderr)
         done = c.command(1, "backup-target", "create", "other", "type=directory", f"path={missing}", "--wait",
-                         timeout=120)
+                         check=False, timeout=120)
+        self.assertNotEqual(done.returncode, 0)
         self.assertIn(str(missing), done.stderr)
 
 

@@ -98,7 +98,7 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 	if (!backups_target_is_tested(backups, name))
 		readiness_wait(ret, NEEDS_NOTHING, "not tested yet");
 	else if (error)
-		readiness_fail(ret, NEEDS_OTHERS, "%s", error);
+		readiness_fail(ret, NEEDS_REPAIR, "%s", error);
 }
 
 /* Refuses to delete a target that has backups on hold, or that an instant restore reads from (R10). The store refuses
