@@ -5,6 +5,7 @@
 
 #include "agent/node/links.h"
 #include "agent/node/pools.h"
+#include "agent/node/shutdown.h"
 #include "base/storage/storage.h"
 #include "store/volumes/absent.h"
 #include "store/volumes/rollback.h"
@@ -29,6 +30,8 @@ static void status_cb(void *ctx, const struct engine_status *m)
 		return;
 	if (!l->has_status || l->status.serves != m->serves || l->status.leads != m->leads)
 		v->next_tell = 0;
+	if (m->serves && (m->traffic.writes != l->status.traffic.writes || m->traffic.stalled_at))
+		node_volume_is_busy(v->config.node, m->id);
 	l->has_status = true;
 	l->served_at = m->serves ? clock_boottime() : 0;
 	l->was_open |= m->incarnation != 0;

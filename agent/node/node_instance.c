@@ -234,9 +234,9 @@ static void end_step(struct node *n, struct instance *i, const struct store_vm *
 
 	i->asked_to_end = true;
 	if (!i->shutdown)
-		i->first_press = i->next_press = now_of(n);
+		i->first_press = i->next_press = i->busy_at = now_of(n);
 	if (!i->killed && (now_of(n) >= i->next_press || now_of(n) >= i->end_by)) /* the timeout may have changed */
-		i->end_by = i->first_press + node_shutdown_timeout(n, i->vm);
+		i->end_by = node_shutdown_deadline(n, i);
 	if (hard || !runs || !i->resumed || now_of(n) >= i->end_by) {
 		i->was_forced |= i->resumed && !i->killed && (!hard || node_holds_vms(n));
 		kill_once(n, i);

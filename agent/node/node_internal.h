@@ -64,6 +64,7 @@ struct instance {
 	bool resumed;      /* `cont` was given */
 	bool shutdown;     /* the power button was pressed; end it at @end_by */
 	usec_t first_press, end_by, next_press;
+	usec_t busy_at; /* the guest's last write since @first_press, or else that time */
 	bool killed;
 	usec_t killed_at;
 	usec_t guarded_at, next_ask; /* L20: since when the guard shall watch it */
@@ -368,6 +369,10 @@ void node_lease_granted(struct node *n, const struct peer_lease_grant *grant);
 void node_instances_step(struct node *n, const struct consensus_view *raft);
 struct instance *node_instance(struct node *n, const char *vm);
 void node_instance_state(const struct node *n, const struct instance *i, char ret[16]);
+
+/* node_shutdown.c */
+/* When the guest, which has been asked to shut down, is forced off. */
+usec_t node_shutdown_deadline(const struct node *n, const struct instance *i);
 
 /* node_slots.c */
 /* False: none is free. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The timeouts of shutdowns, and the record of those that had to be forced. */
+ * The timeouts of shutdowns, and the record of those that had to be forced. Without a timeout of its own, a guest is
+ * judged by its progress: a database that is flushing keeps writing, whereas a boot menu that ignores ACPI does not. */
 #include "agent/node/node_internal.h"
 
 #include "agent/scheduler/stranded.h"
@@ -11,6 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define IDLE_MAX     (180 * USEC_PER_SEC)
+#define SHUTDOWN_MAX (1200 * USEC_PER_SEC) /* a host that powers off allows 23 minutes */
+
+/* 0: neither the stop nor the VM has one. */
 static usec_t own_timeout(const struct node *n, const char *vm)
 {
 	usec_t timeout = store_vm_shutdown(n->config.store, vm).timeout;
@@ -32,13 +37,38 @@ static usec_t own_timeout(const struct node *n, const char *vm)
 }
 
 /* The leader enforces a site's deadline, but a node on battery may lose its leader. */
-usec_t node_shutdown_timeout(const struct node *n, const char *vm)
+static usec_t effective_timeout(const struct node *n, usec_t own)
 {
-	usec_t timeout = own_timeout(n, vm);
+	usec_t timeout = own ? own : SHUTDOWN_MAX;
 	struct store_power site;
 
 	store_power(n->config.store, &site);
 	return store_power_holds_vms(&site) && site.duration < timeout ? site.duration : timeout;
+}
+
+usec_t node_shutdown_timeout(const struct node *n, const char *vm)
+{
+	return effective_timeout(n, own_timeout(n, vm));
+}
+
+usec_t node_shutdown_deadline(const struct node *n, const struct instance *i)
+{
+	usec_t own = own_timeout(n, i->vm), latest = i->first_press + effective_timeout(n, own);
+
+	return !own && i->busy_at + IDLE_MAX < latest ? i->busy_at + IDLE_MAX : latest;
+}
+
+void node_volume_is_busy(struct node *n, const char *id)
+{
+	for (struct instance *i = n->instances; i < n->instances + n->n_instances; i++) {
+		const struct store_vm *row = i->shutdown ? node_find_vm(n, i->vm) : NULL;
+		size_t count = 0;
+		const struct store_volume *disks = row ? node_guest_disks(n, row, &count) : NULL;
+
+		for (size_t k = 0; k < count; k++)
+			if (strcmp(disks[k].id, id) == 0)
+				i->busy_at = n->env.now(n->env.ctx);
+	}
 }
 
 usec_t node_longest_shutdown(const struct node *n)

@@ -246,8 +246,11 @@ static const struct field vm_fields[] = {
 	 .example = "[cdrom, disk]"},
 	{"on-shutdown", "what happens when the guest powers itself off", ENUM(on_shutdown, "restart", "stop"),
 	 .preset = "restart", .in_specs = true},
-	{"shutdown-timeout", "time for the guest to shut down, before it is forced off", DURATION(shutdown_timeout),
-	 .min = USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "3m", .in_specs = true},
+	{"shutdown-timeout",
+	 "time for the guest to shut down, before it is forced off; if omitted, until it has not written to its disks "
+	 "for 3m, and at most 20m",
+	 DURATION(shutdown_timeout), .min = USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .in_specs = true,
+	 .example = "45m"},
 	{"boot", "direct kernel boot; if omitted, the VM boots from its first disk", GROUP(boot, boot_kind)},
 	{"ha", "failover settings", GROUP(ha, ha_kind)},
 	{"disks",

@@ -2,6 +2,7 @@
  * The phases of a run. Each returns the next one, PROTO_E_NOT_YET, or the error that stops the run. */
 #include "features/patching/api/patching.h"
 
+#include "agent/node/shutdown.h"
 #include "base/codec.h"
 #include "features/load_balancers/api/services.h"
 #include "features/scans/api/guest.h"
@@ -419,14 +420,6 @@ static int find_vm(struct patch_step *s, struct err *e)
 	return 0;
 }
 
-static usec_t time_to_shut_down(const struct patch_step *s)
-{
-	struct vm_spec spec;
-
-	spec_of_vm(s->api->store, s->status->vm, &spec);
-	return spec.shutdown_timeout;
-}
-
 static usec_t time_limit(const struct patch_step *s)
 {
 	usec_t health = s->spec->health_timeout;
@@ -440,9 +433,9 @@ static usec_t time_limit(const struct patch_step *s)
 	case PATCH_DRAINING:
 		return s->spec->step_timeout + backend_verdict(s->api, s->status->vm).drain;
 	case PATCH_STOPPING:
-		return s->spec->step_timeout + time_to_shut_down(s);
+		return s->spec->step_timeout + node_shutdown_timeout(s->api->node, s->status->vm);
 	case PATCH_REBOOTING:
-		return health + time_to_shut_down(s);
+		return health + node_shutdown_timeout(s->api->node, s->status->vm);
 	case PATCH_CHECKING:
 	case PATCH_RECHECKING:
 		return health;

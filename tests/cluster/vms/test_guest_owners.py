@@ -93,7 +93,7 @@ class Shutdown(harness.ClusterCase):
         c.command(1, "site", "resume")
         self.wait_state("capped", "running")
         c.command(1, "vm", "stop", "capped")
-        self.assertEqual(self.show("capped")["shutdown_timeout_sec"], 180)
+        self.assertEqual(self.show("capped")["shutdown_timeout_sec"], 1200)
         self.assertIn("was forced off", self.run_waiting("stop", "capped", "--shutdown-timeout", "1s"))
 
 

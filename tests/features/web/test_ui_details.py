@@ -120,7 +120,7 @@ class Details(wizard_case.Wizards, test_ui.UiCase):
         b = self.b
         self.run_vm("slow")
         b.go("vms/slow")
-        b.shows("Shutdown timeout 3m")
+        b.shows("Shutdown timeout 3m after its last write")
         b.click("Edit shutdown timeout")
         b.submit("Save", **{"shutdown-timeout": "20m"})
         b.shows("Shutdown timeout 20m")

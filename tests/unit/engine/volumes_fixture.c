@@ -3,6 +3,7 @@
 #include "tests/unit/engine/volumes_fixture.h"
 
 #include "agent/node/links.h"
+#include "agent/node/shutdown.h"
 
 struct fixture f;
 struct volumes *volumes;
@@ -161,6 +162,10 @@ const struct store_vm *node_find_vm(const struct node *, const char *name)
 const struct store_volume *node_guest_disks(const struct node *n, const struct store_vm *, size_t *ret_n)
 {
 	return node_volumes(n, ret_n);
+}
+
+void node_volume_is_busy(struct node *, const char *)
+{
 }
 
 bool node_prepares(const struct node *, const struct store_vm *)

@@ -2,6 +2,7 @@
  * A generation that cannot be started on its node is given back, and only then. One that runs there already, and whose
  * slot was lost with the guard's page, goes on. So does one whose stop was taken back. */
 #include "agent/node/node_internal.h"
+#include "store/vms/shutdown.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>
@@ -13,6 +14,8 @@
 #include <cmocka.h>
 
 #define T0 (1000 * USEC_PER_SEC)
+
+#define MINUTE (60 * USEC_PER_SEC)
 
 static struct fixture f;
 static struct guard_page page;
@@ -301,11 +304,9 @@ static void want(bool run)
 	assert_int_equal(apply(&f, &command_vm_want_type, &c), 0);
 }
 
-/* Stopped and started again before it has ended, it goes on, and the next stop gives it its time again. */
-static void a_stop_that_was_taken_back_is_over(void **)
+/* The guest runs, and has ignored its first request to shut down. */
+static void begin_stop(void)
 {
-	char shown[16];
-
 	n = node_free(n);
 	begin();
 	node_started_load(n, "a", 2);
@@ -316,6 +317,14 @@ static void a_stop_that_was_taken_back_is_over(void **)
 	want(false);
 	after(1);
 	assert_int_equal(presses, 1);
+}
+
+/* Stopped and started again before it has ended, it goes on, and the next stop gives it its time again. */
+static void a_stop_that_was_taken_back_is_over(void **)
+{
+	char shown[16];
+
+	begin_stop();
 	want(true);
 	after(1);
 	node_instance_state(n, node_instance(n, "a"), shown);
@@ -325,11 +334,53 @@ static void a_stop_that_was_taken_back_is_over(void **)
 	after(1);
 	assert_int_equal(presses, 2);
 	assert_int_equal(kills, 0);
-	after(node_shutdown_timeout(n, "a") - USEC_PER_SEC);
+	after(3 * MINUTE - USEC_PER_SEC);
 	assert_int_equal(kills, 0);
 	after(USEC_PER_SEC);
 	assert_int_equal(kills, 1);
 	assert_true(node_instance(n, "a")->was_forced);
+}
+
+/* Returns the minutes until the guest is forced off, if @volume is written in each of the first @busy ones. */
+static unsigned minutes_until_forced(const char *volume, unsigned busy)
+{
+	unsigned minutes = 0;
+
+	n->volumes[0] = (struct store_volume){.id = "own"};
+	n->disks[0] = (struct disk_range){.n = 1};
+	for (kills = 0; kills == 0 && minutes < 60; minutes++) {
+		after(MINUTE);
+		if (minutes < busy)
+			node_volume_is_busy(n, volume);
+	}
+	return minutes;
+}
+
+static void a_guest_has_time_while_it_writes(void **)
+{
+	begin_stop();
+	assert_int_equal(minutes_until_forced("own", 10), 13);
+}
+
+static void a_guest_cannot_write_for_ever(void **)
+{
+	begin_stop();
+	assert_int_equal(minutes_until_forced("own", 60), 20);
+}
+
+static void the_writes_of_others_gain_no_time(void **)
+{
+	begin_stop();
+	assert_int_equal(minutes_until_forced("other", 60), 3);
+}
+
+static void a_given_timeout_ignores_writes(void **)
+{
+	const struct command_vm_shutdown c = {.vm = "a", .timeout = 8 * MINUTE};
+
+	begin_stop();
+	assert_int_equal(apply(&f, &command_vm_shutdown_type, &c), 0);
+	assert_int_equal(minutes_until_forced("own", 1), 8);
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -346,6 +397,10 @@ int main(void)
 		T(a_failover_is_announced_once_it_is_armed),
 		T(a_guest_whose_slot_was_lost_goes_on),
 		T(a_stop_that_was_taken_back_is_over),
+		T(a_guest_has_time_while_it_writes),
+		T(a_guest_cannot_write_for_ever),
+		T(the_writes_of_others_gain_no_time),
+		T(a_given_timeout_ignores_writes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

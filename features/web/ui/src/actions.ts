@@ -42,7 +42,7 @@ const canGoDown = (node: ClusterNode): boolean => ['up', 'draining'].includes(no
 const isOn = (vm: Vm): boolean => vm.want === 'running' && !vm.deleting;
 
 export function shutdownTimeout(vm: Vm): string {
-  return String(vm['shutdown-timeout'] ?? kindNamed('vm')?.schema.properties?.['shutdown-timeout']?.default ?? '');
+  return vm['shutdown-timeout'] ?? '3m after its last write, at most 20m';
 }
 
 function moveFields(names: string[]): Record<string, Schema> {
