@@ -6,8 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define MIB          (1ULL << 20)
-#define VOLUMES_SIZE (10ULL << 30) /* as the import of a stack has set it before disks could grow */
+#define MIB (1ULL << 20)
 
 const char *container_disk_inherits(bool exists)
 {
@@ -92,15 +91,6 @@ void container_drop_files(struct vm_spec *vm, const char *kept)
 }
 
 /* ---- completion ---- */
-
-bool container_keep_volumes(struct vm_container *c, const struct vm_container *old, bool is_in_stack)
-{
-	if (!is_in_stack || c->volume_size || old->volume_size || !old->digest[0])
-		return false;
-	c->volume_size = VOLUMES_SIZE;
-	c->said |= 1ULL << (kind_field(&container_kind, "volume-size") - container_kind.fields);
-	return true;
-}
 
 static bool is_known(const struct container_supply *s)
 {
@@ -248,16 +238,46 @@ static int complete_volumes(struct vm_spec *vm, const struct container_supply *s
 	return 0;
 }
 
+/* True also if the image's volumes are not known. */
+static bool has_unmounted(const struct vm_container *c, const struct container_supply *s)
+{
+	char declared[PATH_BYTES_MAX], paths[PATH_BYTES_MAX];
+
+	return !s->declared(s->ctx, declared) || container_unmounted(c, declared, paths, sizeof paths);
+}
+
+/* Chooses an omitted volume-size, so that the image's volumes outlive the root. The container keeps the one that it
+ * has. At its first update, it gets the size of the former root, which has held the volumes until then. */
+static int complete_volume_size(struct vm_spec *vm, const struct container_supply *s, struct err *e)
+{
+	const struct field *f = kind_field(&container_kind, "volume-size");
+	struct vm_container *c = &vm->container;
+	char root[NAME_BYTES_MAX];
+	uint64_t size;
+
+	if (c->volume_size || !is_known(s) || !s->volume_size)
+		return 0;
+	size = s->old->volume_size;
+	container_root_name(s->old, root);
+	if (!size && is_update(vm, s) && !container_is_layered(s->old) && size_of(s, root, &size, e) < 0)
+		return e->code;
+	if (size && has_unmounted(c, s)) {
+		c->volume_size = size < f->min ? f->min : size;
+		c->said |= 1ULL << (f - container_kind.fields);
+	}
+	return 0;
+}
+
 static int complete_data(struct vm_spec *vm, const struct container_supply *s, struct err *e)
 {
 	const struct vm_container *c = &vm->container;
-	char declared[PATH_BYTES_MAX], paths[PATH_BYTES_MAX];
-	bool has_volumes = c->volume_size &&
-			   (!s->declared(s->ctx, declared) || container_unmounted(c, declared, paths, sizeof paths));
-	bool shares;
+	bool has_volumes, shares;
 
+	if (complete_volume_size(vm, s, e) < 0)
+		return e->code;
 	if (!c->volume_size && c->n_files == 0)
 		return 0;
+	has_volumes = c->volume_size && has_unmounted(c, s);
 	if (complete_volumes(vm, s, &shares, e) < 0)
 		return e->code;
 	shares |= has_volumes;

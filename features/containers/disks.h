@@ -22,10 +22,7 @@ struct container_supply {
 			     uint64_t *ret_size, struct err *e);
 };
 
-/* A service of a stack from an early release would lose its image's volumes in an update. Returns whether @c has got a
- * volume-size for them. */
-bool container_keep_volumes(struct vm_container *c, const struct vm_container *old, bool is_in_stack);
-/* @vm has its digests. */
+/* @vm has its digests. It may get a volume-size. */
 [[nodiscard]] int container_complete_disks(struct vm_spec *vm, const struct container_supply *supply, struct err *e);
 /* The only fields that an added disk takes from the first one, with spaces around each. It needs the same nodes. The
  * cluster encrypts the new disks of a container that @exists like its others. */

@@ -170,8 +170,11 @@ static const struct field fields[] = {
 	{"mounts", "where the VM's disks are mounted; they outlive an image update", LIST(mounts, mount_kind),
 	 .by_name = true, AT_START, .example = "[data:/var/lib/app]"},
 	{"files", "files and directories from the machine that runs kedge apply", LIST(files, file_kind), AT_START},
-	{"volume-size", "keeps the image's volumes that are not in mounts across updates, on a disk of this size",
-	 SIZE(volume_size), .min = 32 << 20, .max = VOLUME_BYTES_MAX, AT_START, .example = "10GiB"},
+	{"volume-size",
+	 "the disk that keeps the image's volumes that are not in mounts; if omitted, the first update adds one of the "
+	 "root's size",
+	 SIZE(volume_size), .min = 32 << 20, .max = VOLUME_BYTES_MAX, .is_computed = true, AT_START,
+	 .example = "10GiB"},
 	{"user", "USER or USER:GROUP, by name or number; the image's if omitted", TEXT(user), AT_START,
 	 .example = "1000"},
 	{"workdir", "the working directory; the image's if omitted", TEXT(workdir), AT_START, .example = "/srv"},

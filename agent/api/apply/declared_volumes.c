@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Warns of a container's data that would not outlive an update of its image. */
+ * Warns of the volumes that a container's image declares, and that have no disk. */
 #include "agent/api/apply/declared_volumes.h"
 
 #include "agent/api/objects/effects.h"
@@ -34,13 +34,15 @@ void declared_warn(struct api *api, const struct resource_key *key, const char *
 {
 	struct command_image_declaration declaration;
 	char paths[DECLARED_VOLUMES_BYTES];
-	bool is_known = (strcmp(key->kind, "vm") == 0 && declared_by_root(api->store, key->name, c, &declaration)) ||
+	bool is_vm = strcmp(key->kind, "vm") == 0;
+	bool is_known = (is_vm && declared_by_root(api->store, key->name, c, &declaration)) ||
 			store_image_declaration(api->store, image, &declaration);
 
 	if (is_known && !c->volume_size && container_unmounted(c, declaration.volumes, paths, sizeof paths))
 		effect_add(effects, EFFECT_WARNING, key->kind, key->name,
-			   "keeps data in %s, which an update discards; mount a disk there with container.mounts",
-			   paths);
+			   "keeps data in %s, which %s; mount a disk there with container.mounts", paths,
+			   is_vm && !container_is_layered(c) ? "has only the free space of the root"
+							     : "an update discards");
 }
 
 void declared_warn_of_update(struct api *api, const char *vm, const struct vm_container *old, struct buf *effects)

@@ -27,7 +27,7 @@ func (vmHooks) amendPlan(ch *change) {
 		ch.planRename()
 		ch.planDisks()
 		ch.planBootDigests()
-		ch.planContainerDigest()
+		ch.planContainerUpdate()
 	}
 	ch.announceDiskFate()
 	if ch.prior != nil && !ch.destroysPrior() {

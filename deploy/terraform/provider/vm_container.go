@@ -49,11 +49,18 @@ func hideImplicitParts(actual, state object) {
 	}
 }
 
-func (ch *change) planContainerDigest() {
-	planned := as[object](ch.planned["container"])
-	if planned != nil && as[object](ch.config["container"])["digest"] == nil &&
-		planned["image"] != as[object](ch.prior["container"])["image"] {
+// planContainerUpdate leaves open what the cluster chooses for another image.
+func (ch *change) planContainerUpdate() {
+	planned, prior := as[object](ch.planned["container"]), as[object](ch.prior["container"])
+	if planned == nil {
+		return
+	}
+	config := as[object](ch.config["container"])
+	if config["digest"] == nil && planned["image"] != prior["image"] {
 		planned["digest"] = unknown
+	}
+	if planned["volume_size"] == nil && (planned["digest"] != prior["digest"] || planned["root"] != prior["root"]) {
+		planned["volume_size"] = unknown
 	}
 }
 

@@ -27,7 +27,6 @@ struct completion {
 	bool lists_root;       /* that of any image */
 	struct store_job pull; /* no ID: none is needed, or it is a dry run */
 	struct store_job service_pulls[ARRAY_LEN(((struct vm_container *)0)->services)]; /* likewise */
-	bool keeps_volumes;                                                              /* it has got a volume-size */
 };
 
 static bool find_disk(const struct completion *x, const char *disk, struct store_volume *ret)
@@ -94,12 +93,14 @@ static int service_image_cb(void *ctx, const struct container_service *service, 
 	return 0;
 }
 
+/* A dry run pulls nothing, and assumes that the new image has the volumes of the present one. */
 static bool declared_cb(void *ctx, char ret[PATH_BYTES_MAX])
 {
 	const struct completion *x = ctx;
 	struct command_image_declaration found = {0};
 	bool is_known = declared_by_root(x->api->store, x->name, &x->spec.container, &found) ||
-			store_image_declaration(x->api->store, x->spec.disks[0].image, &found);
+			store_image_declaration(x->api->store, x->spec.disks[0].image, &found) ||
+			(x->change->applying->dry_run && declared_by_root(x->api->store, x->name, &x->old, &found));
 
 	text_fit(ret, PATH_BYTES_MAX, found.volumes);
 	return is_known;
@@ -185,9 +186,9 @@ static void pack_container(const struct completion *x, struct pack *p)
 
 	pack_key(p, "container");
 	pack_map(p);
-	copy_keys(given, x->keeps_volumes ? " digest services volume-size " : " digest services ", false, p);
+	copy_keys(given, " digest services volume-size ", false, p);
 	pack_kv_str(p, "digest", c->digest);
-	if (x->keeps_volumes)
+	if (c->volume_size)
 		pack_kv_u64(p, "volume-size", c->volume_size);
 	if (c->n_services > 0) {
 		pack_key(p, "services");
@@ -435,9 +436,6 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 		rc = obtain_image(x, e);
 	if (rc == 0)
 		rc = obtain_services(x, e);
-	if (rc == 0 && is_update(x))
-		x->keeps_volumes = container_keep_volumes(&x->spec.container, &x->old,
-							  unpack_key(unpack_key(x->doc, "labels"), STACK_LABEL));
 	if (rc == 0)
 		rc = container_complete_disks(&x->spec, &supply, e);
 	if (rc == 0 && is_update(x))

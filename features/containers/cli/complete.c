@@ -256,21 +256,6 @@ static void note_replaced(const struct vm_container *old, const struct vm_contai
 	}
 }
 
-static bool is_in_stack(const struct vm_spec *vm)
-{
-	for (size_t i = 0; i < vm->n_labels; i++)
-		if (strcmp(vm->labels[i].name, STACK_LABEL) == 0)
-			return true;
-	return false;
-}
-
-static void keep_volumes(const struct args *args, const struct existing *old, struct vm_spec *vm)
-{
-	if (old->container.digest[0] && !old->container.volume_size && is_in_stack(vm) &&
-	    (args->pull || strcmp(old->container.image, vm->container.image) != 0))
-		(void)container_keep_volumes(&vm->container, &old->container, true);
-}
-
 static int complete(const struct args *given, struct vm_spec *vm, struct container_update *ret, struct err *e)
 {
 	struct args copy = *given, *args = &copy;
@@ -278,7 +263,6 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 
 	if (find_existing(args, "vm", vm->name, &old, e) < 0 || enter_project(args, vm->project, old.project, e) < 0)
 		return e->code;
-	keep_volumes(args, &old, vm);
 	if (container_send_files(args, vm, &old.disks, e) < 0)
 		return e->code;
 	if (is_pulled_by_node(args, &old, vm))

@@ -260,8 +260,6 @@ int container_send_files(const struct args *args, struct vm_spec *vm, struct con
 	struct sending s = {.args = args, .vm = vm};
 	int rc;
 
-	if (vm->container.n_files == 0 && !vm->container.volume_size)
-		return 0;
 	s.sources = xcalloc(ARRAY_LEN(vm->container.files), sizeof *s.sources);
 	rc = send_all(&s, ret_present, e);
 	bundle_free(s.sources, ARRAY_LEN(vm->container.files));

@@ -225,6 +225,6 @@ int container_add_image(const struct args *args, const struct vm_container *c, u
 		rc = upload(args, c, name, e) < 0 ? e->code : find_image(args, name, ret_size, declared, &is_known, e);
 	if (rc == 0 && c && !is_known && !c->volume_size && container_declared(args, c, declared) &&
 	    container_unmounted(c, text_plain(declared), paths, sizeof paths))
-		print_warning("the image keeps data in %s, which an update discards; mount a disk there", paths);
+		print_warning("the image keeps data in %s, which has no disk of its own; mount one there", paths);
 	return rc;
 }

@@ -181,13 +181,13 @@ class Builds(harness.ClusterCase):
             self.apply(self.admin, self.login(server))
             vm["container"] = {**self.container("", server)["container"], "mounts": ["data:/data"], "user": "70",
                                "entrypoint": "/a", "command": ["b"], "env": ["A=b"], "secrets": ["hub"],
-                               "workdir": "/data", "volume_size": "32MiB", "check": {"command": ["c"]}}
+                               "workdir": "/data", "check": {"command": ["c"]}}
             members["template"] = {key: vm[key] for key in ("memory", "disks", "container")}
             tf.apply()
             tf.assert_no_changes()
             self.assertEqual(self.c.vm(1, "planned")["container"]["digest"], hub.digest)
             self.assertIn(hub.digest, self.c.command(1, "get", "vm-set", "planned").stdout)
-            self.assertIn("image-data", self.c.command(1, "get", "vm", "planned").stdout)
+            self.assertEqual("image-data" in self.c.command(1, "get", "vm", "planned").stdout, version == b"2")
         tf.destroy()
         self.assertNotRegex(str(self.c.kedge(1, "volume", "ls")), hub.digest[7:19] + "|planned.image-data")
 

@@ -69,6 +69,23 @@ class Guest(test_containers.Containers):
         self.assertIn("forced off", c.vm(1, "app")["reason"])
 
 
+class Update(test_containers.Containers):
+    slow = True
+    nodes = 1
+
+    def test_a_volume_without_a_mount_keeps_its_data(self):
+        self.open_registry()
+        self.log_in()
+        program = "cat /version /db/rows; echo .; echo row >>/db/rows; sync; trap exit TERM; while sleep 1; do :; done"
+        for version, wanted in (b"v1", r"v1.*\."), (b"v2", r"v2row\s+\."):
+            layers = [registry.busybox({"version": version, "db": None})]
+            image = self.registry.push("db:" + version.decode(), layers, Volumes={"/db": {}})
+            document = container("db", image, {"command": ["/bin/sh", "-c", program]}, run=True)
+            self.run_kedge("apply", "-f", "-", "--wait", text=json.dumps(document))
+            self.c.wait_for(lambda wanted=wanted: re.search(wanted, self.run_kedge("vm", "logs", "db"), re.DOTALL), 180,
+                            "the program prints its rows", poll=1)
+
+
 class Documents(test_containers.Containers):
     slow = True
 
@@ -95,7 +112,7 @@ class Documents(test_containers.Containers):
                               "env": [v["variable"] for v in stored["env"]]}, settings)
         self.assertIn("needs a command", self.apply(container("text", image, {"entrypoint": ""})))
 
-    def test_an_unmounted_volume_is_always_named(self):
+    def test_an_unmounted_volume_is_named_and_outlives_an_update(self):
         volumes = {"/data/db": {}, "/database": {}, "/data/my files": {}}
         old, new = (self.registry.push("db:%d" % i, [registry.layer({"a": b"%d" % i})], Volumes=volumes)
                     for i in range(2))
@@ -108,7 +125,13 @@ class Documents(test_containers.Containers):
             for options in (["--dry-run"], []):
                 self.assertEqual(re.findall("keeps data in (.*?),", apply(name, old, *options)), ["/database"])
         self.assertEqual(self.c.kedge(1, "vm", "show", "second")["vm"]["unmounted_volumes"], "/database")
-        self.assertIn("loses its data in /database;", apply("second", new, "--dry-run"))
+        root = "image-" + self.c.vm(1, "second")["container"]["digest"][7:19]
+        for options in (["--dry-run"], []):
+            self.assertNotRegex(apply("second", new, *options), "loses|discards")
+        self.assertRegex(self.run_kedge("get", "vm", "second"), f"(?s)name: image-data.*name: {root}.*volume-size")
+        self.assertIn("unchanged", apply("second", new))
+        plain = self.registry.push("db:2", [registry.layer({"a": b"2"})])
+        self.assertIn("loses its data in /database;", apply("first", plain, "--dry-run"))
 
 
 class Registries(harness.ClusterCase):
@@ -139,7 +162,8 @@ class Registries(harness.ClusterCase):
         hub.files["v1"] = hub.files[hub.add("index.v1+json", {"manifests": [inner]})["digest"]]
         self.assertIn("keeps data in /data,", self.pull("nested", self.serve(hub), "s3cret\r\n"))
         update = test_builds.Builds.container("nested", self.serve(hub))
-        self.assertIn(b"loses its data in /data;", self.post(self.admin, update, dry_run=True).body)
+        plan = self.post(self.admin, update, dry_run=True).body
+        self.assertEqual((b"image-data" in plan, b"loses" in plan), (True, False), plan)
 
     def test_a_gateway_redirects_to_a_registry_with_its_own_login(self):
         hub, logins = test_builds.TokenRegistry(registry.layer({"a": b"2"})), set()
