@@ -219,9 +219,10 @@ static int restore_volume(const struct msgpack_object *volume, const struct defi
 
 /* Packs the single NIC of a copy in a stack's drill. The NIC gets the DNS aliases of the original's last NIC, which is
  * the one in the stack's network. */
-static void restore_drill_nic(const struct msgpack_object *nics, const struct definition_changes *changes,
-			      struct pack *p)
+static void restore_drill_nic(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
 {
+	const struct msgpack_object *nics = unpack_key(vm, "networks");
+
 	pack_kv_bool(p, "internal", true);
 	pack_key(p, "networks");
 	pack_array(p);
@@ -234,9 +235,18 @@ static void restore_drill_nic(const struct msgpack_object *nics, const struct de
 	pack_end(p);
 }
 
-/* Packs the NICs of the restored VM, without the addresses and privileges that it cannot keep. */
-static void restore_nics(const struct msgpack_object *nics, const struct definition_changes *changes, struct pack *p)
+/* Returns whether the NICs of a copy of @vm begin without a link. Kedge gives a container or a guest with cloud-init
+ * new addresses. Any other guest may have its original's on its disk, and would take over its clients. */
+static bool is_unplugged(const struct msgpack_object *vm, const struct definition_changes *changes)
 {
+	return changes->name[0] && !changes->network[0] && unpack_count(unpack_key(vm, "networks")) > 0 &&
+	       !unpack_key(vm, "container") && !unpack_key(vm, "login") && !unpack_key(vm, "user_data");
+}
+
+/* Packs the NICs of the restored VM, without the addresses and privileges that it cannot keep. */
+static void restore_nics(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
+{
+	const struct msgpack_object *nics = unpack_key(vm, "networks");
 	bool has_nics = strcmp(changes->network, BACKUP_NO_NETWORK) != 0;
 	bool keeps_addresses = !changes->name[0] && !changes->network[0];
 	bool keeps_grants = keeps_addresses && !changes->drops_privileges; /* privileges are per VM and network */
@@ -246,14 +256,17 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 	pack_key(p, "networks");
 	pack_array(p);
 	for (size_t i = 0; has_nics && i < unpack_count(nics); i++, taken >>= 1) {
-		(void)snprintf(skip, sizeof skip, " %s%s%s%s",
+		(void)snprintf(skip, sizeof skip, " %s%s%s%s%s",
 			       keeps_addresses && !(taken & 1) ? "" : "address prefix gateway ",
 			       keeps_grants ? "" : "trunk any-mac forwards extra-addresses ",
-			       changes->name[0] ? "mac aliases " : "", changes->network[0] ? "network " : "");
+			       changes->name[0] ? "mac aliases " : "", changes->network[0] ? "network " : "",
+			       is_unplugged(vm, changes) ? "unplugged " : "");
 		pack_map(p);
 		definition_copy(unpack_at(nics, i), skip, p);
 		if (changes->network[0])
 			pack_kv_str(p, "network", changes->network);
+		if (is_unplugged(vm, changes))
+			pack_kv_bool(p, "unplugged", true);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -298,7 +311,7 @@ static void restore_labels(const struct msgpack_object *vm, const struct definit
 
 /* Packs the VM's remaining fields, except those that the restored VM must not inherit. A copy loses meta-data, which
  * holds the instance ID. A copy, or a VM in another network, loses network-config, which may hold addresses. A VM
- * without NICs loses its health check, which would fail. */
+ * without a link loses its health check, which would fail. */
 static void restore_fields(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
 {
 	struct buf skip = {0};
@@ -306,7 +319,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 	buf_printf(&skip, " kind name run disks networks placement labels hardware nested dhcp-by-mac %s%s%s%s%s",
 		   changes->drill ? "internal firewall protect " : "", changes->name[0] ? "meta_data " : "",
 		   changes->name[0] || changes->network[0] ? "network-config " : "",
-		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
+		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 || is_unplugged(vm, changes) ? "check " : "",
 		   changes->is_drill  ? "priority "
 		   : changes->name[0] ? "bios-uuid bios-serial "
 				      : "");
@@ -361,7 +374,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 	pack_kv_bool(p, "run", false);
 	restore_fields(vm, changes, p);
 	hardware_restore_version(definition, changes, p);
-	(changes->drill ? restore_drill_nic : restore_nics)(unpack_key(vm, "networks"), changes, p);
+	(changes->drill ? restore_drill_nic : restore_nics)(vm, changes, p);
 	restore_disks(definition, changes, p, ret_images);
 	pack_end(p);
 	ret->images = (struct message_bin){ret_images->data, ret_images->len};

@@ -4,17 +4,19 @@
 
 #include <string.h>
 
-/* Warns if the copy is connected although its original is isolated, or if it has its original's TPM keys. A copy keeps
- * the TPM, because its disks may be encrypted with those keys. */
+/* Warns if the copy is connected although its original is isolated, if it has its original's TPM keys, or if it is
+ * unplugged. A copy keeps the TPM, because its disks may be encrypted with those keys. */
 static int warn_of_copy_cb(struct task *t, void *)
 {
 	struct buf spec = {0};
 	struct unpack u = {0};
-	bool has_tpm = false;
+	bool has_tpm = false, is_unplugged = false;
 
 	if (store_spec(t->backups->config.store, "vm", t->spec.name, &spec) &&
-	    unpack_open(&u, spec.data, spec.len) == 0)
+	    unpack_open(&u, spec.data, spec.len) == 0) {
 		(void)unpack_bool(unpack_key(u.root, "tpm"), &has_tpm);
+		(void)unpack_bool(unpack_key(unpack_at(unpack_key(u.root, "networks"), 0), "unplugged"), &is_unplugged);
+	}
 	if (strcmp(t->spec.network, BACKUP_NO_NETWORK) != 0 &&
 	    store_has_isolated(t->backups->config.store, t->spec.source.vm, t->spec.source.key.uuid))
 		task_warn(t,
@@ -22,6 +24,9 @@ static int warn_of_copy_cb(struct task *t, void *)
 			  t->spec.name);
 	if (has_tpm)
 		task_warn(t, "the copy has the same TPM keys as its original (kedge vm clone --help)");
+	if (is_unplugged && !t->spec.network[0])
+		task_warn(t, "the copy's NICs are unplugged, because it may have its original's addresses (kedge vm "
+			     "clone --help)");
 	unpack_free(&u);
 	buf_free(&spec);
 	return 0;

@@ -85,7 +85,7 @@ class Version4(harness.ClusterCase):
         fields = {"networks": ["lan"], "cloud-init": {"user-data": c.root + "/user-data"}}
         define(c, "web", hardware=3, **fields)
         self.assertNotIn("dhcp-identifier", self.network_config("web"))
-        c.command(1, "vm", "clone", "web", "copy", timeout=120)
+        self.assertNotIn("unplugged", c.command(1, "vm", "clone", "web", "copy", timeout=120).stderr)
         define(c, "copy", run=True, **fields)
         self.assertEqual(self.network_config("copy")["dhcp-identifier"], "mac")
         self.assertEqual(c.vm(1, "copy")["machine"], "pc-q35-7.2")

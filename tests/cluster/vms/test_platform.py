@@ -117,7 +117,7 @@ class Definitions(harness.ClusterCase):
 
     def test_a_copy_of_a_tpm_is_reported(self):
         c = self.c
-        c.apply(1, VM % ("vault", "firmware: uefi\ntpm: true\ndisks: [{name: root, size: 1MiB}]"))
+        c.apply(1, VM % ("vault", "firmware: uefi\ntpm: true\nnetworks: []\ndisks: [{name: root, size: 1MiB}]"))
         done = c.command(1, "vm", "clone", "vault", "twin", "--freeze", timeout=300)
         self.assertRegex(done.stderr, "^kedge: warning: the copy has the same TPM keys[^;]*\n$")
         c.command(1, "snapshot", "create", "vault", "one", timeout=300)

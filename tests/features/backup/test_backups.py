@@ -204,6 +204,9 @@ class Directory(StoppedVms):
         self.assertEqual(twin["labels"], {"shop": "12"})
         self.assertNotEqual(twin["uuid"], original["uuid"])
         self.assertNotRegex(self.run_kedge("get", "vm", "twin"), "52:54:00:00:00:07|192.168.7.7")
+        self.assertIn("unplugged: true", self.run_kedge("get", "vm", "twin"))
+        self.run_kedge("restore", "web", "--as", "joined", "--network", "shop")
+        self.assertNotIn("unplugged", self.run_kedge("get", "vm", "joined"))
 
         self.assertIn("--as", self.refused("restore", "web"))
         c.delete("web")

@@ -31,7 +31,8 @@ const VOLUMES: Schema = {
 const BACKUP_TEXT = 'A VM’s disks are saved as of one instant, with its definition. The guest keeps running.';
 const SNAPSHOT_TEXT = 'A snapshot stays until you delete it. It has the disks and the definition, but not the memory.';
 const IDENTITY_TEXT = 'It has a new UUID, new MAC addresses and no static IP addresses. ' +
-  'What is inside the guest, such as its host keys and its TPM, stays the same.';
+  'What is inside the guest, such as its host keys and its TPM, stays the same. ' +
+  'A guest without cloud-init has its NICs unplugged, unless you choose a network.';
 export const COPY_TEXT = `The copy is stopped. ${IDENTITY_TEXT}`;
 
 export function diskNames(disks: string[]): string {
