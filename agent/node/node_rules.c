@@ -34,6 +34,11 @@ void node_rules_free(struct node *n)
 
 bool node_has_rules(const struct node *n)
 {
+	uint32_t limit = n->rules.policy->flap_limit;
+
+	for (size_t i = 0; limit > 0 && i < n->n_nodes; i++)
+		if (n->leader_nodes[n->nodes[i].node].flaps.count >= limit)
+			return true;
 	return n->rules.is_used;
 }
 

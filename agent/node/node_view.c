@@ -46,7 +46,7 @@ static void view_standing(struct node *n, const struct consensus_view *raft, con
 	ret->unsound = info->engine_unsound;
 	ret->disk_fails = ret->is_up && info->disk_fails;
 	ret->is_failing = row->failing_gen != 0;
-	ret->is_flapping = is_flapping(n, raft, row->node, ret->is_up);
+	ret->is_flapping = !store_node_is_witness(row) && is_flapping(n, raft, row->node, ret->is_up);
 	ret->is_unreliable = node_unreliable(n, row->node) != NULL;
 	ret->is_in_maintenance = n->in_maintenance & node_set_of(row->node);
 }

@@ -26,7 +26,7 @@ struct vm_rules {
 
 /* ---- node_rules.c ---- */
 
-/* Does the cluster have a placement policy, or a VM with a rule? */
+/* Is a rule in effect: a placement policy, a VM's rule, or the default flap-limit against a node? */
 bool node_has_rules(const struct node *n);
 /* The defaults if there is none. */
 const struct placement_policy_spec *node_policy(const struct node *n);

@@ -15,7 +15,7 @@ static const struct field fields[] = {
 	{"spread-replicas", "apply placement.spread-replicas to all VMs; existing replicas are moved",
 	 BOOL(spread_replicas), .shows_default = true, .preset = "false", .in_specs = true, .is_column = true},
 	{"flap-limit", "consecutive failures after which a node only receives VMs that fit nowhere else; 0 is no limit",
-	 U32(flap_limit), .max = 100, .preset = "0", .in_specs = true, .is_column = true},
+	 U32(flap_limit), .max = 100, .preset = "3", .in_specs = true, .is_column = true},
 	{"flap-period", "the time without a new failure after which a node's failures and outages are forgotten",
 	 DURATION(flap_period), .min = 10 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "30m",
 	 .in_specs = true},

@@ -263,7 +263,7 @@ class Site:
         for alert in status["alerts"]:
             if alert["code"] == "volume-unverified" and self.has_crashed_alone(alert["object"]):
                 continue
-            if self.reports_absence(alert):
+            if self.reports_absence(alert) or alert["code"] == "node-flapping":  # it lasts for half an hour
                 continue
             yield f"alert {alert['code']}: {alert['text']}"
             self.follow_remedy(alert)

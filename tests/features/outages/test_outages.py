@@ -75,6 +75,27 @@ class WithoutGuests(Cables):
         self.assertEqual({n["takeover_wait_ms"] for n in c.status()["nodes"]}, {2410})
 
 
+class RebootLoop(harness.ClusterCase):
+    slow = True
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = harness.NoGuests(3, name=cls.__name__)
+
+    def test_the_third_crash_is_reported_without_a_policy(self):
+        c, leader = self.c, self.c.leader()
+        bad = leader % 3 + 1
+        for _ in range(3):
+            c.wait_ready()
+            self.assertEqual(c.alerts_with("node-flapping", leader), [])
+            c.kill_node(bad)
+            c.wait_for(lambda: c.alerts_with("node-down", leader), 30, "the node is down")
+            time.sleep(FLAP_S)  # until the leader would have taken over
+            c.start(bad)
+            c.wait_for(lambda: not c.alerts_with("node-down", leader), 60, "the node is back")
+        self.assertEqual([alert["object"] for alert in c.alerts_with("node-flapping", leader)], [f"n{bad}"])
+
+
 class Switch(WithoutGuests):
     slow = True
     test_a_flapping_leader_is_named_and_forgiven = None
