@@ -119,7 +119,7 @@ static const struct field fields[] = {
 	 DURATION(verify_interval), .max = 366 * DAY, .preset = "7d", .in_specs = true},
 	{"verify-percent",
 	 "the share of the data that a verification reads, least recently verified first, besides all metadata",
-	 U32(verify_percent), .max = 100, .preset = "5", .in_specs = true},
+	 U32(verify_percent), .max = 100, .preset = "25", .in_specs = true},
 	{"drill", "regularly restore the newest point, boot it without a network, and remove it",
 	 GROUP(drill, drill_kind), .in_specs = true},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
