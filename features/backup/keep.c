@@ -42,6 +42,7 @@ int keep_describe_point(struct task *t, struct repository_point *point)
 	int rc = task_call(t, current_cb, &now);
 
 	point->keep = now.keep;
+	point->keeps_all = !repository_keep_expires(&now.keep);
 	point->keep_erased_sec = (now.keep_erased + USEC_PER_SEC - 1) / USEC_PER_SEC;
 	point->inherits_keep = !now.has_policy;
 	point->is_extra = t->spec.is_restricted;

@@ -33,7 +33,8 @@ ZEROES, ANYTHING, PREVIOUS = 0, 1, 2
 POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False,
              freeze_failed=False, has_shadows=False, lost_bytes=0, utc_offset="", skipped=0, skipped_names="",
              last=1,  # the shortest retention, so that the request of a collection alone decides
-             hourly=0, daily=0, weekly=0, monthly=0, yearly=0, keep_erased_sec=0, is_extra=False, inherits_keep=False)
+             hourly=0, daily=0, weekly=0, monthly=0, yearly=0, keep_erased_sec=0, is_extra=False, inherits_keep=False,
+             keeps_all=False)
 MESSAGES = {
     "request": dict(operation=0, cache="", generation=0, revision=0, state=b"", point="", previous="", spare="", last=0,
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,

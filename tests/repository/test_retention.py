@@ -79,13 +79,25 @@ class Retention(Points):
         self.assertTrue(has_held)
 
     def test_points_without_a_retention_stay_until_one_is_confirmed(self) -> None:
-        self.nights([0, 1, 2], {})
+        self.nights([0, 1, 2], {}, keeps_all=True)
         self.nights([3, 4, 5], {"daily": 2})
         self.assertEqual(self.prune({"daily": 2}), ([0, 1, 2, 4, 5], 3))
         self.assertEqual(self.prune({}, shortens=True), ([0, 1, 2, 4, 5], 0))
         self.assertEqual(self.prune({"daily": 4}, shortens=True), ([1, 2, 4, 5], 0))
         self.nights([6], {"daily": 4})
         self.assertEqual(self.prune({"daily": 4}), ([2, 4, 5, 6], 0))
+
+    def test_points_without_a_record_expire_only_under_a_retention_that_they_fit(self) -> None:
+        cases = [({"daily": 2, "monthly": 3}, ([0, 40, 72, 73], 0), ([40, 73, 110], 0)),
+                 ({"daily": 2}, ([0, 40, 69, 70, 71, 72, 73], 5), ([0, 40, 69, 70, 71, 72, 73, 110], 6))]
+        for keep, after_one, after_two in cases:
+            with self.subTest(keep):
+                self.repository = self.make_repository()
+                self.nights([0, 40, 69, 70, 71, 72], {})  # the last two came after the last prune
+                self.nights([73], keep)
+                self.assertEqual(self.prune(keep), after_one)
+                self.nights([110], keep)
+                self.assertEqual(self.prune(keep), after_two)
 
     def test_a_point_without_a_policy_inherits(self) -> None:
         self.nights([0], {"daily": 2})
@@ -109,15 +121,15 @@ class PreviousRelease(Points):
     slow = True
     step_needs = (previous_release.STEP,)
 
-    def test_its_points_stay_and_it_continues_after_a_rollback(self) -> None:
+    def test_its_points_expire_as_before_and_it_continues_after_a_rollback(self) -> None:
         previous = mock.patch.object(harness, "BUILD", previous_release.folder())
         with previous:
             self.nights([0, 1], {})
-        self.nights([2, 3], {"daily": 1})
-        self.assertEqual(self.prune({"daily": 1}), ([0, 1, 3], 2))
+        self.nights([2, 3], {"daily": 3})
+        self.assertEqual(self.prune({"daily": 3}), ([1, 2, 3], 0))
         with previous:
             self.nights([4], {})
-            self.assertEqual(self.prune({"daily": 3}), ([1, 3, 4], 0))
+            self.assertEqual(self.prune({"daily": 3}), ([2, 3, 4], 0))
 
 
 if __name__ == "__main__":

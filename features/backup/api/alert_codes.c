@@ -115,7 +115,7 @@ const struct alert_type backup_alerts[] = {
 		.code = "backup-retention-shortened", .severity = ALERT_WARNING,
 		.cause = "The VM's policies keep less than before, as after the loss of a label. Its earlier points "
 			 "[keep their retention](../guides/backups.md#shortening-the-retention), but new ones expire sooner. "
-			 "Points that record no retention stay too. Each prune updates the alert.",
+			 "Each prune updates the alert.",
 		.remedy = "undo the change, or confirm it with `kedge backup prune NAME --shorten`",
 		.resolved = "no longer has points under an earlier retention",
 		.object_kind = "vm",

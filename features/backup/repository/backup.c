@@ -539,8 +539,10 @@ static int init_point(const struct backup *b, struct point *ret, struct err *e)
 	int rc;
 
 	*ret = (struct point){.info = b->inputs.start};
-	if (ret->info.inherits_keep && previous)
+	if (ret->info.inherits_keep && previous) {
 		ret->info.keep = previous->info.keep;
+		ret->info.keeps_all = previous->info.keeps_all && !repository_keep_expires(&previous->info.keep);
+	}
 	ret->info.number = b->r->state.next;
 	ret->info.bytes = 0;
 	rc = point_print(ret, &json);

@@ -133,6 +133,7 @@ static void hold_earlier(struct repository *r, bool *keeps)
 	size_t n = COUNT(struct point, &r->points);
 	bool *earlier = xcalloc(n + 1, sizeof *earlier);
 
+	retention_infer(ITEMS(struct point, &r->points), n);
 	retention_add_earlier(ITEMS(struct point, &r->points), n, &r->request.keep, earlier);
 	for (size_t i = 0; i < n; i++) {
 		r->result.held += earlier[i] && !keeps[i];

@@ -323,6 +323,8 @@ static int print_retention(const struct repository_point *info, json_t *tags)
 		if (info->keep.counts[i])
 			rc |= json_array_append_new(
 				tags, json_sprintf("keep-%s=%" PRIu32, repository_keep_names[i], info->keep.counts[i]));
+	if (info->keeps_all)
+		rc |= json_array_append_new(tags, json_string("keep-all"));
 	if (info->keep_erased_sec)
 		rc |= json_array_append_new(tags, json_sprintf("keep-erased=%" PRIu64, info->keep_erased_sec));
 	if (info->is_extra)
@@ -405,6 +407,7 @@ static void parse_retention(const json_t *tags, struct repository_point *ret)
 		ret->keep.counts[i] = (uint32_t)strtoul(tag_value(tags, prefix), NULL, 10);
 	}
 	ret->keep_erased_sec = strtoull(tag_value(tags, "keep-erased="), NULL, 10);
+	ret->keeps_all = has_tag(tags, "keep-all");
 	ret->is_extra = has_tag(tags, "extra");
 }
 

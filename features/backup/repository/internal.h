@@ -145,6 +145,8 @@ const struct point *points_find(const struct repository *r, const char *id, stru
 
 /* Sets @ret[i] to whether the policy @keep retains @points[i]. The @n points are sorted by number. */
 void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
+/* Gives the points that record no retention that of the next point, if they fit it (B26). */
+void retention_infer(struct point *points, size_t n);
 /* Sets @ret[i] if a retention that was longer than @keep retains @points[i] (B26). Clears no element. */
 void retention_add_earlier(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
 

@@ -49,7 +49,8 @@ TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
 		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows),    \
 		F(U64, lost_bytes), F(STR, utc_offset), F(U32, skipped.set), F(STR, skipped.names), F(U32, keep.last), \
 		F(U32, keep.hourly), F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly),                    \
-		F(U32, keep.yearly), F(U64, keep_erased_sec), F(BOOL, is_extra), F(BOOL, inherits_keep)
+		F(U32, keep.yearly), F(U64, keep_erased_sec), F(BOOL, is_extra), F(BOOL, inherits_keep),               \
+		F(BOOL, keeps_all)
 TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T

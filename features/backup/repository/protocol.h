@@ -273,11 +273,11 @@ struct repository_point {
 	uint64_t lost_bytes; /* bytes that were unreadable, and are stored as zeroes (B20) */
 	char utc_offset[8];  /* the policy's time zone offset at `time`, in seconds, such as "-28800"; "": UTC */
 	struct skipped_disks skipped;
-	/* The counts of the point's retention (B26). Without any, the point stays, as does one of an earlier release.
-	 */
+	/* The counts of the point's retention (B26). A point of an earlier release has none, and no @keeps_all. */
 	struct repository_keep keep;
 	uint64_t keep_erased_sec; /* the target's keep-erased when the point was taken; 0: forever */
 	bool is_extra;            /* a user who is no admin has requested the point, so it displaces no other */
+	bool keeps_all;           /* the point was taken under no retention, and never expires */
 	bool inherits_keep;       /* START: no policy applies, so the point gets the previous point's retention */
 };
 

@@ -4,11 +4,16 @@
  *
  * A point also keeps the longest retention that it has been under (B26): its own, or that of a later point. So each
  * rule's count can only fall from the oldest point to the newest. Wherever it falls, the higher count is applied to the
- * points up to there, as if no later ones existed. Those later points may expire sooner, so they must displace none. */
+ * points up to there, as if no later ones existed. Those later points may expire sooner, so they must displace none.
+ *
+ * Points of earlier releases record no retention. They get that of the next point if it would have left just these
+ * points, and otherwise stay. Each subset of such points fits too, so a prune does not change the verdict. */
 #include "features/backup/repository/internal.h"
 
 #include <stdlib.h>
 #include <time.h>
+
+#define UNPRUNED (2 * 24 * 3600 * USEC_PER_SEC) /* for this long, points may have waited for the daily prune */
 
 enum period { EACH, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
 
@@ -111,6 +116,41 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 	}
 	for (int period = 0; period < PERIODS; period++)
 		keep_rule(points, n, (enum period)period, keep->counts[period], ret);
+}
+
+static bool records_retention(const struct point *p)
+{
+	return p->info.keeps_all || repository_keep_expires(&p->info.keep);
+}
+
+/* Returns whether @keep retains all of the @n @points, apart from the newest ones that no prune may have seen. */
+static bool fits(const struct point *points, size_t n, const struct repository_keep *keep)
+{
+	bool *keeps = xcalloc(n, sizeof *keeps), all = true;
+	size_t pruned = n;
+
+	CHECK(n > 0);
+	while (pruned > 0 && points[n - 1].info.time - points[pruned - 1].info.time < UNPRUNED)
+		pruned--;
+	retention_select(points, pruned, keep, keeps);
+	for (size_t i = 0; i < pruned; i++)
+		all &= keeps[i];
+	free(keeps);
+	return all;
+}
+
+void retention_infer(struct point *points, size_t n)
+{
+	size_t first = 0; /* of the points without a record that precede @i */
+
+	for (size_t i = 0; i < n; i++) {
+		if (!records_retention(&points[i]))
+			continue;
+		if (first < i && fits(points + first, i - first, &points[i].info.keep))
+			for (; first < i; first++)
+				points[first].info.keep = points[i].info.keep;
+		first = i + 1;
+	}
 }
 
 void retention_add_earlier(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret)
