@@ -31,6 +31,9 @@ static json_t *dispatch(const char *command, const json_t *arguments)
 	} commands[] = {
 		{"guest-sync", echo_id}, /* from libvirt itself */
 		{"guest-ping", pong},
+		{"guest-fsfreeze-status", disks_freeze_status},
+		{"guest-fsfreeze-freeze", disks_freeze},
+		{"guest-fsfreeze-thaw", disks_end_freeze},
 		{"guest-get-fsinfo", disks_describe},
 		{"guest-get-osinfo", status_system},
 		{"kedge-get-memory", status_memory},

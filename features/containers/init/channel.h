@@ -15,7 +15,7 @@ struct service;
 /* Respond to what has arrived. False: the node is not connected. */
 bool channel_serve(int channel);
 
-/* ---- status.c, disks.c: the caller releases the result. NULL: the command is unknown. ---- */
+/* ---- status.c, disks.c: the caller releases the result. NULL: the command is refused. ---- */
 
 json_t *status_health(const json_t *arguments);
 json_t *status_services(const json_t *arguments);
@@ -23,6 +23,9 @@ json_t *status_system(const json_t *arguments);
 json_t *status_memory(const json_t *arguments);
 json_t *disks_describe(const json_t *arguments);
 json_t *disks_list_short(const json_t *arguments);
+json_t *disks_freeze_status(const json_t *arguments);
+json_t *disks_freeze(const json_t *arguments);
+json_t *disks_end_freeze(const json_t *arguments);
 
 /* ---- session.c ---- */
 

@@ -3,7 +3,10 @@
  *
  * A disk is short once less than its reserve is free. The node asks which are, and enlarges them. If a program writes
  * faster than that, the file system is frozen until the disk has grown, so that it waits instead of failing. That
- * happens once for each size and ends after HOLD_SECONDS, because the cluster may have no room. */
+ * happens once for each size and ends after HOLD_SECONDS, because the cluster may have no room.
+ *
+ * The node also freezes all file systems for a snapshot or a backup. Meanwhile kedge-init only serves the channel, so
+ * that no write of its own can block it. It thaws them after HOLD_SECONDS even if the node never asks. */
 #include "features/containers/init/channel.h"
 #include "features/containers/init/files.h"
 
@@ -29,12 +32,14 @@ struct disk {
 	const char *serial, *device, *directory, *shown;
 	int fd, top;
 	uint64_t size, held_size; /* that its file system has, and had when it was last frozen */
-	long held_until;          /* 0: it is not frozen */
+	long held_until;          /* 0: it does not wait for its disk to grow */
+	bool is_frozen;           /* for the node; a held one is frozen already */
 };
 
 static struct disk disks[DISKS_MAX];
 static size_t n_disks;
 static uint64_t limit; /* 0: the disks do not grow by themselves */
+static long frozen_until; /* 0: the node has not frozen the disks */
 
 static void thaw(struct disk *d)
 {
@@ -125,8 +130,63 @@ bool disks_step(void)
 	return is_tight;
 }
 
+/* ---- freezing for the node ---- */
+
+static void end_freeze(void)
+{
+	for (struct disk *d = disks; d < disks + n_disks; d++) {
+		if (d->is_frozen)
+			(void)ioctl(d->top, FITHAW, 0);
+		d->is_frozen = false;
+	}
+	frozen_until = 0;
+}
+
+bool disks_stay_frozen(void)
+{
+	if (frozen_until && clock_uptime() >= frozen_until) {
+		end_freeze();
+		say("the node has not ended its freeze within %d s; thawing the file systems", HOLD_SECONDS);
+	}
+	return frozen_until != 0;
+}
+
+json_t *disks_freeze_status(const json_t *)
+{
+	return json_string(disks_stay_frozen() ? "frozen" : "thawed");
+}
+
+json_t *disks_freeze(const json_t *)
+{
+	if (disks_stay_frozen())
+		return NULL;
+	sync(); /* writers continue meanwhile, and then wait only for the rest */
+	for (struct disk *d = disks; d < disks + n_disks; d++) {
+		d->is_frozen = !d->held_until && ioctl(d->top, FIFREEZE, 0) == 0;
+		if (d->is_frozen || d->held_until)
+			continue;
+		say("cannot freeze the file system of %s: %s", d->directory, strerror(errno));
+		end_freeze();
+		return NULL;
+	}
+	frozen_until = clock_uptime() + HOLD_SECONDS;
+	return json_integer((json_int_t)n_disks);
+}
+
+/* After the time limit, the count is 0, which tells the node that its mark may have come too late. */
+json_t *disks_end_freeze(const json_t *)
+{
+	size_t n = disks_stay_frozen() ? n_disks : 0;
+
+	end_freeze();
+	return json_integer((json_int_t)n);
+}
+
+/* ---- stopping ---- */
+
 void disks_thaw(void)
 {
+	end_freeze();
 	for (struct disk *d = disks; d < disks + n_disks; d++)
 		thaw(d);
 }

@@ -105,6 +105,8 @@ void blank_format(const char *name);
 const char *disks_mount(const char *serial, const char *shown);
 /* Follow disks that have grown, and hold back the writers of one that is about to. True: call it again soon. */
 bool disks_step(void);
+/* Whether the node has frozen the file systems. It thaws them once the node is overdue. */
+bool disks_stay_frozen(void);
 /* No writer waits from now on, until the next step. */
 void disks_thaw(void);
 /* Make the file systems clean. No other process may be left. */

@@ -141,6 +141,14 @@ static void each_second(bool is_stopping)
 		sync(); /* the VM may be forced off at any moment */
 }
 
+/* Serves only the channel until the file systems are thawed. A channel without the node is always readable. */
+static void await_thaw(int channel)
+{
+	while (disks_stay_frozen())
+		if (poll(&(struct pollfd){channel, POLLIN, 0}, 1, TICK_MS) != 0 && !channel_serve(channel))
+			(void)poll(NULL, 0, TIGHT_TICK_MS);
+}
+
 static void supervise(int signals, int channel)
 {
 	enum { SIGNALS, BUTTON, CHANNEL, DESCRIPTORS };
@@ -158,6 +166,7 @@ static void supervise(int signals, int channel)
 			disks_thaw();
 		}
 		fds[CHANNEL].fd = !fds[CHANNEL].revents || channel_serve(channel) ? channel : -1;
+		await_thaw(channel);
 		each_second(is_stopping);
 		if (fds[SIGNALS].revents)
 			reap(signals);
