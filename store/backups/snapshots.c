@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The copies of built-in repositories: the command's format, queries and transitions. */
+#include "base/features.h"
 #include "store/backups/former_copies.h"
 #include "store/internal.h"
 
@@ -116,6 +117,17 @@ static void adopt(struct store *s, const struct store_repository *row, const str
 	store_event_assign_to_backups(s, row);
 }
 
+/* Ends the ownership of @row. The warning about its last snapshot stays, because an alert depends on it. */
+static void release(struct store *s, const struct store_repository *row)
+{
+	bool keeps_warning = s->level >= FEATURE_DEFAULT_FREEZE && row->failures == 0;
+
+	sql_write(
+		&s->q,
+		"UPDATE repositories SET version=?1, gen=?1, node=0, failures=0, error=?4 WHERE target=?2 AND uuid=?3",
+		"usss", s->entry.index, BUILTIN_TARGET, row->key.uuid, keeps_warning ? row->error : "");
+}
+
 void store_apply_snapshot_copies(struct store *s, const struct command_snapshot_copies *c, struct store_result *r)
 {
 	struct repository_key key = repository_key(BUILTIN_TARGET, c->uuid);
@@ -132,10 +144,7 @@ void store_apply_snapshot_copies(struct store *s, const struct command_snapshot_
 	else if (c->action == SNAPSHOT_ADOPT)
 		adopt(s, &row, &c->copies[0], r);
 	else if (c->action == SNAPSHOT_RELEASE)
-		sql_write(&s->q,
-			  "UPDATE repositories SET version=?1, gen=?1, node=0, failures=0, error=''"
-			  " WHERE target=?2 AND uuid=?3",
-			  "uss", s->entry.index, BUILTIN_TARGET, c->uuid);
+		release(s, &row);
 	else
 		drop(s, c->uuid);
 }

@@ -43,7 +43,7 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 		return;
 	alert = trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm,
 			    "vm %s: %zu of %zu copies of its snapshots are available%s%s", row->vm, holders.n_available,
-			    holders.wanted, row->error[0] ? ": " : "", row->error);
+			    holders.wanted, row->failures ? ": " : "", row->failures ? row->error : "");
 	if (holders.n_available == 0)
 		alert->severity = ALERT_CRITICAL;
 	if (holders.n_available == 0 && holders.former.copy.id)
