@@ -301,14 +301,14 @@ const struct command core_commands[] = {
 	 "--name --network --configuration --fingerprint --encrypt --decrypt --output --dry-run --yes "
 	 "--pool --replicas --memory --vcpus --force",
 	 1 | MAY_LACK_REST, command_import},
-	{"export", "VM --output FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
+	{"export", "VM --output FILE [--disk NAME] [--freeze|--crash-consistent] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",
 	 "  kedge export web --output web.ova\n"
 	 "FILE ends in .ova, .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
-	 "be running: all disks are read as of one instant, for which --freeze freezes the guest's file\n"
-	 "systems. --disk selects one disk. --force replaces FILE. FILE is never encrypted, so encrypted disks\n"
+	 "be running: all disks are read as of one instant, for which the guest is frozen as for kedge backup\n"
+	 "run. --disk selects one disk. --force replaces FILE. FILE is never encrypted, so encrypted disks\n"
 	 "require --decrypt.",
-	 "--output --disk --freeze --force --decrypt", 1, command_export},
+	 "--output --disk --freeze --crash-consistent --force --decrypt", 1, command_export},
 	{"volume ls", "[--label NAME[=VALUE]] [--stale]", "list the volumes and their replicas",
 	 "--label filters by label. If it is repeated, all labels must match.", "--stale --label", 0,
 	 command_volume_ls},

@@ -28,7 +28,6 @@
 
 #define REMOVE_TRIES   10
 #define REMOVE_PAUSE   (200 * USEC_PER_MS)
-#define AGENT_SECONDS  5
 #define PROBE_PATIENCE (120 * USEC_PER_SEC)
 
 int32_t job_pid(const struct hypervisor *h, const char *vm)
@@ -544,35 +543,6 @@ void job_media(struct hypervisor *h, const struct hypervisor_vm *vm, struct hype
 	free(running);
 	if (dom)
 		(void)virDomainFree(dom);
-}
-
-bool job_agent_is_unresponsive(void)
-{
-#if LIBVIR_CHECK_VERSION(11, 2, 0)
-	if (virGetLastErrorCode() == VIR_ERR_AGENT_COMMAND_TIMEOUT)
-		return true;
-#endif
-	return virGetLastErrorCode() == VIR_ERR_AGENT_UNRESPONSIVE;
-}
-
-/* libvirt knows whether the guest has opened the channel, so that one without an agent is told at once. */
-void job_agent(struct hypervisor *h, const char *vm, const char *command, struct hypervisor_event *ev)
-{
-	virDomainPtr dom = job_find(h, vm, ev);
-
-	ev->kind = HYPERVISOR_AGENT;
-	if (!dom)
-		return;
-	ev->answer = virDomainQemuAgentCommand(dom, command, AGENT_SECONDS, 0);
-	if (!ev->answer) {
-		ev->code = -EIO;
-		hypervisor_error(ev->text, sizeof ev->text);
-		if (job_agent_is_unresponsive())
-			(void)snprintf(
-				ev->text, sizeof ev->text,
-				"the guest agent is not responding; install and start qemu-guest-agent in the guest");
-	}
-	(void)virDomainFree(dom);
 }
 
 void job_screen(struct hypervisor *h, const char *vm, struct hypervisor_event *ev)

@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The steps of a freeze, of which one is in progress at a time:
  *
- *	PROBE -> NOTE -> FREEZE -> [CONFIRM] -> FROZEN -> THAW -> UNNOTE -> OVER
+ *	[IDENTIFY] -> PROBE -> NOTE -> FREEZE -> [CONFIRM] -> FROZEN -> THAW -> UNNOTE -> OVER
+ *	     `-> FLUSH -> FLUSHING -> OVER
  *
- * The agent executes commands in order, so a command that follows an unanswered freeze sees its effect. */
+ * The agent executes commands in order, so a command that follows an unanswered freeze sees its effect.
+ *
+ * An optional freeze first identifies the guest's system, and only flushes Windows. There, the agent's freeze is a VSS
+ * backup of the type VSS_BT_FULL, unless the guest's registry selects another. That truncates Exchange's logs, and
+ * becomes the base of SQL Server's differential backups. No command of the agent selects the type. */
 #include "agent/host/fsfreeze.h"
 
 #include "agent/host/guests.h"
@@ -20,10 +25,16 @@
 #define CONFIRMATIONS 4 /* of a few seconds each, for a guest with much to flush */
 #define RETRY_FIRST   (250 * USEC_PER_MS)
 #define RETRY_MAX     (10 * USEC_PER_SEC)
+#define FLUSH_POLL    (200 * USEC_PER_MS)
 
 #define COMMAND(name) "{\"execute\": \"guest-fsfreeze-" name "\"}"
+#define FLUSH_COMMAND                                                                                            \
+	"{\"execute\": \"guest-exec\", \"arguments\": {\"path\": \"powershell.exe\", \"arg\": [\"-NoProfile\", " \
+	"\"-NonInteractive\", \"-Command\", \"Get-Volume | Where-Object { $_.DriveType -eq 'Fixed' -and "        \
+	"$_.FileSystem -in 'NTFS', 'ReFS' } | Write-VolumeCache -ErrorAction Stop\"]}}"
+#define FLUSH_FAILED "Windows did not flush its file cache; check that Write-VolumeCache works in kedge vm exec"
 
-enum step { PROBE, NOTE, FREEZE, CONFIRM, FROZEN, THAW, UNNOTE, OVER };
+enum step { IDENTIFY, FLUSH, FLUSHING, PROBE, NOTE, FREEZE, CONFIRM, FROZEN, THAW, UNNOTE, OVER };
 
 struct fsfreeze {
 	struct fsfreeze *next;
@@ -33,7 +44,9 @@ struct fsfreeze {
 	enum step step;
 	bool is_busy;        /* the step has begun */
 	bool is_unreachable; /* the guest could not run at the last attempt */
-	bool wants_thaw, has_handle;
+	bool wants_thaw, has_handle, is_optional;
+	bool is_skipped; /* see FSFREEZE_SKIPPED */
+	unsigned long long flush_pid;
 	unsigned confirmations;
 	usec_t retry_at, retry_after;
 	char problem[REASON_BYTES_MAX];
@@ -46,6 +59,13 @@ static void fail(struct fsfreeze *f, enum step next, const char *problem)
 	if (!f->problem[0])
 		text_fit(f->problem, sizeof f->problem, problem);
 	f->step = next;
+}
+
+static void skip(struct fsfreeze *f)
+{
+	CHECK(f->is_optional && f->step < NOTE); /* nothing is left to undo */
+	f->is_skipped = true;
+	f->step = OVER;
 }
 
 /* ---- the note ---- */
@@ -81,10 +101,10 @@ static void change_note(struct fsfreeze *f)
 
 /* ---- the agent ---- */
 
-/* The text of the value in {"return": VALUE}, or "". libvirt has parsed the response and formatted it again. */
-static const char *returned(const char *response)
+/* The text from the value of @key on, or "". @key has its quotes and its colon. libvirt has parsed the response and
+ * formatted it again. */
+static const char *value_of(const char *response, const char *key)
 {
-	static const char key[] = "\"return\":";
 	const char *value = response ? strstr(response, key) : NULL;
 
 	return value ? value + strlen(key) + strspn(value + strlen(key), " ") : "";
@@ -100,6 +120,46 @@ static bool is_number(const char *value)
 	return value[0] >= '0' && value[0] <= '9';
 }
 
+/* Returns why the agent has not accepted a command that precedes the freeze. */
+static const char *obstacle(const struct fsfreeze *f, int code, const char *reason)
+{
+	if (code != -EOPNOTSUPP)
+		return reason;
+	if (guests_is_container(f->all->guests, f->vm, f->gen))
+		return "the container's kedge-init is too old to freeze; run kedge vm pull, and restart the container";
+	return "the guest agent refuses guest-get-osinfo or guest-fsfreeze-*; update it, or allow these commands";
+}
+
+static void identified(struct fsfreeze *f, const char *value, int code, const char *reason)
+{
+	if (value[0] == '{')
+		f->step = starts_with(value_of(value, "\"id\":"), "\"mswindows\"") ? FLUSH : PROBE;
+	else if (code == -ENOTCONN)
+		skip(f);
+	else
+		fail(f, OVER, obstacle(f, code, reason));
+}
+
+static void flush_started(struct fsfreeze *f, const char *value)
+{
+	f->flush_pid = strtoull(value_of(value, "\"pid\":"), NULL, 10);
+	if (f->flush_pid)
+		f->step = FLUSHING;
+	else
+		fail(f, OVER, FLUSH_FAILED);
+}
+
+/* A guest that is busy with the flush may miss a poll. The mark's deadline ends the wait. */
+static void flush_polled(struct fsfreeze *f, const char *value, int code)
+{
+	if (code != -EOPNOTSUPP && !starts_with(value_of(value, "\"exited\":"), "true"))
+		f->retry_at = clock_boottime() + FLUSH_POLL;
+	else if (value_of(value, "\"exitcode\":")[0] == '0')
+		skip(f);
+	else
+		fail(f, OVER, FLUSH_FAILED);
+}
+
 static void probed(struct fsfreeze *f, const char *value, const char *reason)
 {
 	if (starts_with(value, "\"thawed\""))
@@ -108,6 +168,13 @@ static void probed(struct fsfreeze *f, const char *value, const char *reason)
 		fail(f, OVER, "another program has frozen the guest's file systems");
 	else
 		fail(f, OVER, reason);
+}
+
+/* Without an answer, the freeze may still be in progress. An agent that has frozen nothing still needs its thaw. */
+static void froze(struct fsfreeze *f, const char *value)
+{
+	f->is_skipped = f->is_optional && value[0] == '0';
+	f->step = is_number(value) ? FROZEN : CONFIRM;
 }
 
 static void confirmed(struct fsfreeze *f, const char *value, const char *reason)
@@ -122,7 +189,7 @@ static void confirmed(struct fsfreeze *f, const char *value, const char *reason)
 
 static void thawed(struct fsfreeze *f, const char *value, const char *reason)
 {
-	if (value[0] == '0') {
+	if (value[0] == '0' && !f->is_skipped) {
 		fail(f, UNNOTE, "no file system of the guest was frozen at the time of the mark");
 	} else if (is_number(value)) {
 		f->step = UNNOTE;
@@ -135,18 +202,24 @@ static void thawed(struct fsfreeze *f, const char *value, const char *reason)
 	}
 }
 
-static void response_cb(void *ctx, const char *response, const char *reason)
+static void response_cb(void *ctx, const char *response, int code, const char *reason)
 {
 	struct fsfreeze *f = ctx;
-	const char *value = returned(response);
+	const char *value = value_of(response, "\"return\":");
 
 	f->is_busy = false;
 	if (response || !reason[0])
 		reason = "the guest agent sent an unexpected response";
-	if (f->step == PROBE)
-		probed(f, value, reason);
+	if (f->step == IDENTIFY)
+		identified(f, value, code, reason);
+	else if (f->step == FLUSH)
+		flush_started(f, value);
+	else if (f->step == FLUSHING)
+		flush_polled(f, value, code);
+	else if (f->step == PROBE)
+		probed(f, value, obstacle(f, code, reason));
 	else if (f->step == FREEZE)
-		f->step = is_number(value) ? FROZEN : CONFIRM;
+		froze(f, value);
 	else if (f->step == CONFIRM)
 		confirmed(f, value, reason);
 	else
@@ -155,12 +228,24 @@ static void response_cb(void *ctx, const char *response, const char *reason)
 
 static void call_agent(struct fsfreeze *f)
 {
-	const char *command = f->step == FREEZE ? COMMAND("freeze")
-			      : f->step == THAW ? COMMAND("thaw")
-						: COMMAND("status");
+	static const char *const commands[OVER] = {
+		[IDENTIFY] = "{\"execute\": \"guest-get-osinfo\"}",
+		[FLUSH] = FLUSH_COMMAND,
+		[PROBE] = COMMAND("status"),
+		[FREEZE] = COMMAND("freeze"),
+		[CONFIRM] = COMMAND("status"),
+		[THAW] = COMMAND("thaw"),
+	};
+	char poll[96];
+	const char *command = f->step == FLUSHING ? poll : commands[f->step];
 
+	CHECK(command != NULL);
+	(void)snprintf(poll, sizeof poll, "{\"execute\": \"guest-exec-status\", \"arguments\": {\"pid\": %llu}}",
+		       f->flush_pid);
 	f->is_busy = guests_call_agent(f->all->guests, f->vm, f->gen, command, response_cb, f);
 	f->is_unreachable = !f->is_busy;
+	if (f->is_unreachable && f->step == IDENTIFY) /* it is starting, and may have no agent to wait for */
+		skip(f);
 }
 
 /* ---- steps ---- */
@@ -248,12 +333,17 @@ static struct fsfreeze *add(struct fsfreezes *all, const char *vm)
 	return f;
 }
 
-struct fsfreeze *fsfreeze_begin(struct fsfreezes *all, const char *vm)
+struct fsfreeze *fsfreeze_begin(struct fsfreezes *all, const char *vm, bool is_optional)
 {
 	struct fsfreeze *f = guests_generation(all->guests, vm) ? add(all, vm) : NULL;
 
-	if (f)
-		f->has_handle = true;
+	if (!f)
+		return NULL;
+	f->has_handle = true;
+	f->is_optional = is_optional;
+	f->step = is_optional ? IDENTIFY : PROBE;
+	if (!has_predecessor(f))
+		advance(f, clock_boottime());
 	return f;
 }
 
@@ -262,7 +352,7 @@ enum fsfreeze_phase fsfreeze_phase(const struct fsfreeze *f)
 	if (f->problem[0])
 		return FSFREEZE_FAILED;
 	if (f->step >= UNNOTE)
-		return FSFREEZE_THAWED;
+		return f->is_skipped ? FSFREEZE_SKIPPED : FSFREEZE_THAWED;
 	if (f->wants_thaw)
 		return FSFREEZE_THAWING;
 	return f->step == FROZEN ? FSFREEZE_FROZEN : FSFREEZE_FREEZING;
@@ -275,10 +365,16 @@ const char *fsfreeze_problem(const struct fsfreeze *f)
 
 void fsfreeze_thaw(struct fsfreeze *f)
 {
-	if (!f->wants_thaw && f->step != FROZEN)
-		fail(f, f->step, "the guest did not freeze its file systems in time");
+	if (!f->wants_thaw && f->step < FROZEN)
+		fail(f, f->step, f->flush_pid ? FLUSH_FAILED : "the guest did not freeze its file systems in time");
 	f->wants_thaw = true;
 	advance(f, clock_boottime());
+}
+
+void fsfreeze_abandon(struct fsfreeze *f, const char *problem)
+{
+	fail(f, f->step, problem);
+	fsfreeze_thaw(f);
 }
 
 struct fsfreeze *fsfreeze_put(struct fsfreeze *f)

@@ -24,8 +24,9 @@ enum fsfreeze_phase {
 	FSFREEZE_FREEZING,
 	FSFREEZE_FROZEN,
 	FSFREEZE_THAWING,
-	FSFREEZE_THAWED, /* it was frozen until fsfreeze_thaw() */
-	FSFREEZE_FAILED, /* see fsfreeze_problem(); a thaw may still be in progress */
+	FSFREEZE_THAWED,  /* it was frozen until fsfreeze_thaw() */
+	FSFREEZE_SKIPPED, /* an optional freeze: the guest has no agent or no file system, or was flushed instead */
+	FSFREEZE_FAILED,  /* see fsfreeze_problem(); a thaw may still be in progress */
 };
 
 /* Take over the notes of an earlier kedged. Blocks. */
@@ -39,12 +40,14 @@ bool fsfreezes_thaw(struct fsfreezes *all);
  * must have been put. */
 void fsfreezes_close(struct fsfreezes *all);
 
-/* NULL: @vm has no process on this node. */
-struct fsfreeze *fsfreeze_begin(struct fsfreezes *all, const char *vm);
+/* NULL: @vm has no process on this node. With @is_optional, Windows only flushes its file cache. */
+struct fsfreeze *fsfreeze_begin(struct fsfreezes *all, const char *vm, bool is_optional);
 enum fsfreeze_phase fsfreeze_phase(const struct fsfreeze *f);
 const char *fsfreeze_problem(const struct fsfreeze *f);
 /* In any phase. */
 void fsfreeze_thaw(struct fsfreeze *f);
+/* Likewise, but the freeze has failed, because of @problem. */
+void fsfreeze_abandon(struct fsfreeze *f, const char *problem);
 /* Give up the handle, and thaw. NULL is allowed; returns NULL. */
 struct fsfreeze *fsfreeze_put(struct fsfreeze *f);
 

@@ -10,6 +10,8 @@
 #define COMMAND_BYTES_MAX (64u << 10)
 #define ANSWER_BYTES      (FRAME_BYTES_MAX - 4096) /* that fit into one answer */
 #define OVERDUE_AFTER     (10 * USEC_PER_SEC)
+#define DEFERRED_MAX      (8 * USEC_PER_SEC) /* with the agent's own time, it stays within a client's timeout */
+#define QUIESCED_MAX      (60 * USEC_PER_SEC)
 
 /* One that waits. */
 struct question {
@@ -20,7 +22,18 @@ struct question {
 	uint64_t ticket;
 	char vm[NAME_BYTES_MAX];
 	usec_t asked;
+	char *deferred; /* a client's command that waits for a thaw, because a frozen agent would refuse it */
 };
+
+bool guest_is_quiesced(const struct guest *guest)
+{
+	return guest && guest->is_pinned && clock_boottime() < guest->pinned_at + QUIESCED_MAX;
+}
+
+static bool is_quiesced(struct guests *g, const char *vm)
+{
+	return guest_is_quiesced(guest_find(g, vm, guests_generation(g, vm)));
+}
 
 static void ask(struct guests *g, struct question question, const char *vm, const char *command)
 {
@@ -32,7 +45,21 @@ static void ask(struct guests *g, struct question question, const char *vm, cons
 	q->asked = clock_boottime();
 	text_fit(q->vm, sizeof q->vm, vm);
 	g->questions = q;
-	g->ops->agent(g->hypervisor, vm, command, q->ticket);
+	if (q->request && is_quiesced(g, vm))
+		q->deferred = xstrdup(command);
+	else
+		g->ops->agent(g->hypervisor, vm, command, q->ticket);
+}
+
+void guests_agent_step(struct guests *g, usec_t now)
+{
+	for (struct question *q = g->questions; q; q = q->next) {
+		if (!q->deferred || (now < q->asked + DEFERRED_MAX && is_quiesced(g, q->vm)))
+			continue;
+		g->ops->agent(g->hypervisor, q->vm, q->deferred, q->ticket);
+		free(q->deferred);
+		q->deferred = NULL;
+	}
 }
 
 /* Behind a hung agent, the commands of clients that have given up would pile up without limit. */
@@ -104,6 +131,8 @@ bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned)
 {
 	struct guest *guest = guest_find(g, vm, gen);
 
+	if (guest && !guest->is_pinned)
+		guest->pinned_at = clock_boottime();
 	if (guest)
 		guest->is_pinned = is_pinned;
 	return guest && !guest->outgoing;
@@ -114,6 +143,13 @@ bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen)
 	const struct guest *guest = guest_find(g, vm, gen);
 
 	return guest && guest->is_pinned;
+}
+
+bool guests_is_container(struct guests *g, const char *vm, uint64_t gen)
+{
+	const struct guest *guest = guest_find(g, vm, gen);
+
+	return guest && guest->container.is_one;
 }
 
 static struct question take(struct guests *g, uint64_t ticket)
@@ -138,7 +174,7 @@ void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
 	struct pack p = {.out = &result};
 
 	if (q.cb) {
-		q.cb(q.ctx, ev->answer, ev->text);
+		q.cb(q.ctx, ev->answer, ev->code, ev->text);
 	} else if (r && ev->answer && strlen(ev->answer) <= ANSWER_BYTES) {
 		pack_map(&p);
 		pack_kv_str(&p, "answer", ev->answer);
@@ -161,6 +197,7 @@ void guests_agent_close(struct guests *g)
 		g->questions = q->next;
 		if (q->request)
 			g->answer(q->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
+		free(q->deferred);
 		free(q);
 	}
 }

@@ -234,10 +234,10 @@ static bool shows_life(const struct guest_health *h, enum health_result result)
 }
 
 /* An update stops services, and a restart would interrupt dpkg. A migration throttles the guest, and may have handed
- * it over. The guest still counts as unhealthy. */
+ * it over. A freeze blocks the guest's agent and its writers. The guest still counts as unhealthy. */
 static bool is_excused(const struct guests *g, const struct guest *guest)
 {
-	return guest->outgoing || store_is_being_patched(g->health.store, guest->vm);
+	return guest->outgoing || guest_is_quiesced(guest) || store_is_being_patched(g->health.store, guest->vm);
 }
 
 static void examined(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)

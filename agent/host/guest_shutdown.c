@@ -5,7 +5,7 @@
 #define AGENT_SHUTDOWN_AFTER (10 * USEC_PER_SEC)
 #define AGENT_SHUTDOWN_EVERY (30 * USEC_PER_SEC)
 
-static void ignore_cb(void *, const char *, const char *)
+static void ignore_cb(void *, const char *, int, const char *)
 {
 }
 

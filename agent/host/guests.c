@@ -472,6 +472,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 	bool cards = cards_changed(g->cards);
 
 	guests_screens_step(g, now);
+	guests_agent_step(g, now);
 	guests_report_unprepared(g);
 	guests_cancel_step(g, now);
 	for (struct guest *i = g->list; i; i = i->next) {

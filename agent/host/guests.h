@@ -118,9 +118,10 @@ struct msgpack_object;
 void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
 		      const struct msgpack_object *params);
 /* [loop] The same for kedged's own commands to generation @gen of @vm. @cb gets the JSON response, or NULL and the
- * reason; it is not called after guests_close(). Without @cb, guests_close() still sends the command if the
- * agent is idle. False: the guest cannot run now, and nothing was sent. */
-typedef void (*guests_agent_cb)(void *ctx, const char *response, const char *reason);
+ * reason with its code: -ENOTCONN if the guest has no agent, and -EOPNOTSUPP if the agent has refused the command. It
+ * is not called after guests_close(). Without @cb, guests_close() still sends the command if the agent is idle. False:
+ * the guest cannot run now, and nothing was sent. */
+typedef void (*guests_agent_cb)(void *ctx, const char *response, int code, const char *reason);
 bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
 		       void *ctx);
 /* [loop] Drop the callbacks that have @ctx. */
@@ -130,6 +131,8 @@ uint64_t guests_generation(const struct guests *g, const char *vm);
 /* [loop] A pinned guest does not begin to migrate. Returns false if the guest is gone, or is migrating already. */
 bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned);
 bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen);
+/* [loop] Whether the guest is a container, whose agent is kedge-init. */
+bool guests_is_container(struct guests *g, const char *vm, uint64_t gen);
 /* vm.screen of a guest that runs here; docs/internals/wire.md has @params. */
 void guests_ask_screen(struct guests *g, struct request *r, const struct store_vm *vm,
 		       const struct msgpack_object *params);

@@ -145,6 +145,7 @@ struct guest {
 	bool resizing;
 	bool must_announce_sizes; /* it has migrated, and the source may not have told it of a growth */
 	bool is_pinned;           /* its file systems may be frozen, and only this node knows it */
+	usec_t pinned_at;
 	usec_t next_resize;
 	usec_t next_agent_shutdown;
 	usec_t next_look;  /* it was killed: when it is looked at again; 0: it was not */
@@ -270,6 +271,10 @@ void guest_health_stopping(struct guest *guest);
 
 /* guest_agent.c: HYPERVISOR_AGENT came. Takes what it answered. */
 void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev);
+/* Send the clients' commands that have waited for a thaw. */
+void guests_agent_step(struct guests *g, usec_t now);
+/* Whether a freeze of the file systems of @guest, which may be NULL, is in progress and not yet overdue. */
+bool guest_is_quiesced(const struct guest *guest);
 /* Answer all that wait. */
 void guests_agent_close(struct guests *g);
 

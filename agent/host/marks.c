@@ -79,11 +79,16 @@ static struct mark_view *view_at(struct mark *k, size_t i)
 	return &k->result.views[i / k->result.n_disks][i % k->result.n_disks];
 }
 
-static void fail(struct mark *k, int rc, const char *text)
+static void close_views(struct mark *k)
 {
 	for (size_t i = 0; i < k->n_sockets; i++)
 		(void)close(view_at(k, i)->fd);
 	k->n_sockets = 0;
+}
+
+static void fail(struct mark *k, int rc, const char *text)
+{
+	close_views(k);
 	k->result = (struct mark_result){.rc = rc};
 	text_fit(k->result.text, sizeof k->result.text, text);
 	k->step = FINISHED;
@@ -221,6 +226,7 @@ static bool is_valid(const struct mark_request *request)
 
 static void start(struct marks *m, struct mark *k, usec_t now)
 {
+	const struct store_volume *volume = find_volume(m->config.node, k->request.vm);
 	size_t n;
 
 	for (const struct mark *older = m->list; older != k; older = older->next)
@@ -234,8 +240,9 @@ static void start(struct marks *m, struct mark *k, usec_t now)
 		return;
 	k->step = FREEZING;
 	k->deadline = now + FREEZE_WITHIN;
-	if (k->request.freeze && engine_link_may_view(m->config.engine) == 0)
-		k->freeze = fsfreeze_begin(&m->freezes, k->request.vm);
+	if (k->request.freeze != MARK_UNFROZEN && engine_link_may_view(m->config.engine) == 0)
+		k->freeze = fsfreeze_begin(&m->freezes, volume ? volume->vm : k->request.vm,
+					   k->request.freeze == MARK_FREEZE_OPTIONAL);
 }
 
 static bool freeze_is(const struct mark *k, enum fsfreeze_phase phase)
@@ -246,7 +253,7 @@ static bool freeze_is(const struct mark *k, enum fsfreeze_phase phase)
 static void succeed(struct mark *k)
 {
 	k->result.is_frozen = freeze_is(k, FSFREEZE_THAWED);
-	if (k->freeze && !k->result.is_frozen)
+	if (k->freeze && !k->result.is_frozen && !freeze_is(k, FSFREEZE_SKIPPED))
 		text_fit(k->result.text, sizeof k->result.text,
 			 freeze_is(k, FSFREEZE_FAILED) ? fsfreeze_problem(k->freeze)
 						       : "the guest has not confirmed its thaw");
@@ -304,6 +311,14 @@ static bool has_same_disks(const struct mark *k, const struct store_volume *disk
 	return n == k->result.n_disks;
 }
 
+/* Thaws the guest, and marks again. The engine gives a frozen mark little time, which must not cost the point. */
+static void retry_unfrozen(struct mark *k)
+{
+	close_views(k);
+	fsfreeze_abandon(k->freeze, "the VM's disks were too busy or slow for a mark while the guest waited");
+	k->step = FREEZING;
+}
+
 static void marked_cb(void *ctx, const struct engine_marked *msg)
 {
 	struct marks *m = ctx;
@@ -319,7 +334,9 @@ static void marked_cb(void *ctx, const struct engine_marked *msg)
 	if (k->step == FINISHED)
 		return;
 	k->result.held = msg->held_us;
-	if (msg->error)
+	if (msg->error && msg->error != EREMOTE && freeze_is(k, FSFREEZE_FROZEN))
+		retry_unfrozen(k);
+	else if (msg->error)
 		fail(k, msg->error == EREMOTE ? -EREMOTE : -EAGAIN, msg->text);
 	else if (!has_same_disks(k, disks, n))
 		fail(k, -EAGAIN, "the VM's disks were changed during the mark");

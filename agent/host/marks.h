@@ -30,10 +30,18 @@ struct mark_base {
 	uint32_t chunk_bytes;         /* a power of two from 64 KiB to 16 MiB; 0: 64 KiB */
 };
 
+/* Whether a running guest first writes out its file cache, through its agent. If that fails, the mark is
+ * crash-consistent. */
+enum mark_freeze {
+	MARK_UNFROZEN,
+	MARK_FREEZE_OPTIONAL, /* a guest without an agent is no failure, and Windows is only flushed */
+	MARK_FREEZE_REQUIRED,
+};
+
 struct mark_request {
-	char vm[NAME_BYTES_MAX]; /* or a colon and the ID of a single volume */
-	bool freeze;             /* through the guest agent; if that fails, the mark is crash-consistent */
-	size_t n_readers;        /* at least 1; each gets its own view of every disk */
+	char vm[NAME_BYTES_MAX]; /* or a colon and the ID of a single volume; @freeze then applies to its VM */
+	enum mark_freeze freeze;
+	size_t n_readers;                                       /* at least 1; each gets its own view of every disk */
 	struct mark_base bases[MARK_READERS_MAX][VM_DISKS_MAX]; /* by reader, then in the order of node_disks() */
 	char places[ENGINE_PLACES_BYTES]; /* if set, each socket is for shadows_await() instead of a view */
 	uint32_t unshadowed;              /* a bit for each disk that gets a view nevertheless */
@@ -58,7 +66,7 @@ struct mark_result {
 	/* 0, or: -ENOENT, no such VM; -EINVAL, invalid request; -EREMOTE, this is not marks_node(); -EAGAIN, try
 	 * again later; -ECANCELED, marks_close(). Only @text is valid after a failure. */
 	int rc;
-	char text[REASON_BYTES_MAX]; /* why it failed, or why the requested freeze did not happen; else "" */
+	char text[REASON_BYTES_MAX]; /* why it failed, or why the freeze has failed; else "" */
 	uint64_t id;
 	usec_t wall; /* clock_cluster(), not later than the mark */
 	usec_t held; /* how long the guest's writes were held back */

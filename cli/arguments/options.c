@@ -84,6 +84,7 @@ static const struct option_slot core_options[] = {
 	FLAG("--keep-on", keep_on),
 	FLAG("--power-failure", power_failure),
 	FLAG("--freeze", freeze),
+	{"--crash-consistent", .type = OPTION_FLAG, .is_of_feature = true},
 	FLAG("--encrypt", encrypt),
 	FLAG("--decrypt", decrypt),
 	VALUE("--configuration", configuration),

@@ -5,6 +5,7 @@
 #include "cli/client/follow.h"
 #include "cli/output/transfer.h"
 #include "net/records.h"
+#include "cli/client/freeze_args.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -61,8 +62,8 @@ static int advance(struct disk_stream *s, const char *kind, const char *name, st
 		rc = call(s, "disk.status", ARGS(STREAM_ARGS(s)), CALL_MAX, &s->status, e);
 		return rc < 0 ? rc : flag_of(s->status.result, "ready");
 	}
-	rc = call(s, "disk.open", ARGS(STREAM_ARGS(s), ARG_STR(kind, name), ARG_BOOL("freeze", s->args->freeze)),
-		  CALL_MAX, &s->status, e);
+	rc = call(s, "disk.open", ARGS(STREAM_ARGS(s), ARG_STR(kind, name), FREEZE_ARGS(s->args)), CALL_MAX, &s->status,
+		  e);
 	if (rc == 0) {
 		s->id = number_of(s->status.result, "stream");
 		(void)text_of(s->status.result, "node", s->node, sizeof s->node);

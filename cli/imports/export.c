@@ -301,8 +301,8 @@ static void print_result(const struct export_job *x, bool is_frozen)
 
 	if (x->is_running && !is_frozen)
 		print_warning(
-			"the VM is running, so the export is only crash-consistent; stop it, or use --freeze with "
-			"a guest agent");
+			"the VM is running and was not frozen, so the export is only crash-consistent; stop it, or "
+			"install a guest agent (Windows also needs --freeze)");
 	if (!x->args->json) {
 		size_format(x->file.size, size, sizeof size);
 		(void)printf("vm %s: exported to %s (%s)\n", x->machine.name, x->args->output, size);

@@ -23,6 +23,7 @@ kedge_library(backup SOURCES
   encrypted.c
   expiry.c
   export.c
+  freezing.c
   browse/session.c
   hardware.c
   job.c

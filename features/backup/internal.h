@@ -109,6 +109,7 @@ struct task {
 	uint64_t lost_bytes;          /* how much the last point has omitted as unreadable */
 	uint32_t needed_disks;        /* a bit for each disk to include even with `backup: false` */
 	usec_t next_progress;
+	enum mark_freeze failed_freeze;   /* the freeze that has failed for the last point, or MARK_UNFROZEN */
 	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] what the job is waiting for, for users; "": nothing */
 	bool has_waited;                  /* [loop] @waiting was set, so its clearing is reported too */
 
@@ -267,8 +268,6 @@ node_id_t take_node(const struct backups_config *config, const struct subject *s
 /* [any] Copies the mark tokens of the base point from their stored form, @tokens, into the VM_DISKS_MAX elements of
  * @ret. */
 void take_read_tokens(const struct buf *tokens, struct mark_base *ret);
-/* [any] Restores the warning about a failed freeze, for a @point that an earlier attempt of the job has taken. */
-void take_recall_warning(struct task *t, const struct repository_point *point);
 /* The task body of a scheduled backup: takes a point, and then prunes the repository if that is due. */
 void take_scheduled(struct task *t);
 

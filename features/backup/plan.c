@@ -250,7 +250,6 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		rules.hold_unusual |= policy->hold_unusual && !store_target_is_builtin(policy->target);
 		if (subject_kind(duty->key.uuid) != SUBJECT_VM)
 			continue;
-		rules.freeze |= policy->freeze;
 		add_drill(&rules.drill, &policy->drill);
 	}
 	if (keeps_all)

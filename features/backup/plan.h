@@ -41,7 +41,7 @@ struct backup_rules {
 	const struct calendar_zone *zone; /* the time zone for @keep, from the first policy that names a zone */
 	bool lacks_zone;                  /* a policy names a time zone that this node does not have */
 	uint64_t bandwidth;
-	bool freeze, hold_unusual;
+	bool hold_unusual;
 	usec_t max_age, prune_interval, verify_interval;
 	usec_t closed_for; /* the longest time for which a policy's backup window stays closed */
 	uint32_t verify_percent;

@@ -37,8 +37,21 @@ static const struct message_field fields[] = {
 	F(STR, stack),
 	F(STR, drill),
 	F(U32, instant),
+	F(BOOL, is_crash_consistent),
 };
-const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
+static const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields),
+						    fields};
+
+/* The last field is left out unless it is set (FEATURE_DEFAULT_FREEZE), because the previous release does not run a job
+ * that has more fields than it supports. */
+void backup_job_encode(const struct backup_job *job, struct buf *ret)
+{
+	struct message_type type = backup_job_type;
+
+	CHECK(fields[type.n_fields - 1].offset == offsetof(struct backup_job, is_crash_consistent));
+	type.n_fields -= !job->is_crash_consistent;
+	message_encode(&type, job, ret);
+}
 
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret)
 {
@@ -151,7 +164,7 @@ void backup_job_create(const char *id, const char *kind, const struct backup_job
 	text_fit(create.object, sizeof create.object, is_copy ? job->name : job->source.vm);
 	(void)snprintf(create.summary, sizeof create.summary, "%.63s%s%.12s on target %.63s", job->source.vm,
 		       job->point[0] ? "@" : "", job->point, job->source.key.target);
-	message_encode(&backup_job_type, job, &spec);
+	backup_job_encode(job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);
 	buf_free(&spec);

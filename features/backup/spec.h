@@ -72,9 +72,11 @@ struct backup_job {
 	 * restore creates a copy. */
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
 	enum backup_instant instant;
+	bool is_crash_consistent; /* the guest is not frozen, whatever its policies say */
 };
 
-extern const struct message_type backup_job_type;
+/* Appends the stored form of @job to @ret. */
+void backup_job_encode(const struct backup_job *job, struct buf *ret);
 /* [loop] Reads the parameters of the job @id. Returns false if they are gone, or if a newer release has written
  * them. */
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);

@@ -5,6 +5,7 @@
 #include "features/snapshots/builtin.h"
 #include "features/second_site/deltas.h"
 #include "features/backup/keep.h"
+#include "features/backup/freezing.h"
 #include "features/backup/skipped_mounts.h"
 
 #include <errno.h>
@@ -17,7 +18,6 @@
 #define DAY              (86400 * USEC_PER_SEC)
 #define READ_FULLY_EVERY (30 * DAY) /* how often a backup reads all data, not only the changes (B7) */
 #define CLAIM_BACKOFF    (2 * USEC_PER_SEC)
-#define FREEZE_FAILED    "the freeze failed, so the point is only crash-consistent"
 
 /* One mark of the disks, with the VM's definition and boot files at that instant. */
 struct capture {
@@ -123,10 +123,9 @@ static int begin_mark(struct task *t, struct capture *c, const struct subject *s
 {
 	if (s->vm && migration_is_active(&s->vm->migration) && s->vm->migration.state != MIGRATION_QUEUED)
 		return t->control.cancel ? task_cancelled(t) : CALL_AGAIN;
-	if (!s->vm) {
+	c->request.freeze = freezing_choose(t);
+	if (!s->vm)
 		(void)snprintf(c->request.vm, sizeof c->request.vm, ":%s", s->disks->id);
-		c->request.freeze = false;
-	}
 	for (size_t i = 0; i < s->n_disks && i < VM_DISKS_MAX; i++)
 		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(s->disks[i].size);
 	find_skipped(t, s->vm, &c->skipped);
@@ -361,7 +360,7 @@ static void add_local_time(struct task *t, struct repository_point *point)
 			     "current name");
 }
 
-/* Sends the disks, the definition and the boot files to kedge-backup, and starts the backup. Warns if a requested
+/* Sends the disks, the definition and the boot files to kedge-backup, and starts the backup. Warns if the
  * freeze has failed. That is never the case for a stopped VM, which has nothing to freeze. */
 static int send_point(struct operation *op, struct capture *c, const char *name)
 {
@@ -374,14 +373,7 @@ static int send_point(struct operation *op, struct capture *c, const char *name)
 	int rc = start.has_shadows ? send_shadows(op, c) : send_views(op, c);
 
 	CHECK(c->is_begun == c->is_done); /* the loop no longer writes to the capture */
-	t->warning[0] = '\0';
-	if (start.freeze_failed) {
-		char reason[120];
-
-		text_fit(reason, sizeof reason, c->mark.text);
-		(void)snprintf(t->warning, sizeof t->warning, FREEZE_FAILED ": %s", reason);
-		log_warning("vm %s: %s", c->request.vm, t->warning);
-	}
+	freezing_warn(t, &c->request, &c->mark);
 	add_local_time(t, &start);
 	text_fit(start.vm, sizeof start.vm, t->spec.source.vm);
 	text_fit(start.name, sizeof start.name, name);
@@ -421,12 +413,6 @@ static int mark(struct task *t, struct capture *c)
 	return mark(t, c);
 }
 
-void take_recall_warning(struct task *t, const struct repository_point *point)
-{
-	if (point->freeze_failed && !t->warning[0])
-		text_fit(t->warning, sizeof t->warning, FREEZE_FAILED);
-}
-
 /* Looks for an existing snapshot @name. Returns 0 if there is none, 1 if an earlier attempt of this job has taken it,
  * and -EINVAL if the name is otherwise in use. */
 static int find_snapshot(struct task *t, const char *name)
@@ -437,7 +423,7 @@ static int find_snapshot(struct task *t, const char *name)
 	for (size_t i = 0; rc == 0 && i < list.n_points; i++) {
 		if (strcmp(list.points[i].name, name) != 0)
 			continue;
-		take_recall_warning(t, &list.points[i]);
+		freezing_recall_warning(t, &list.points[i]);
 		t->lost_bytes = list.points[i].lost_bytes;
 		rc = strcmp(list.points[i].note, t->job.id) == 0
 			     ? 1
@@ -478,8 +464,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 	struct operation op = {.task = t,
 			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
 			       .shows_progress = true};
-	struct capture c = {.request = {.freeze = t->spec.freeze || t->rules.freeze, .n_readers = 1},
-			    .ready = &op.ready};
+	struct capture c = {.request.n_readers = 1, .ready = &op.ready};
 	int rc;
 
 	text_fit(op.request.point, sizeof op.request.point, base);
@@ -520,7 +505,8 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 static void note_success(struct task *t)
 {
 	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0, cannot_start = skipped_mounts_warn(t);
-	bool is_at_risk = is_unlocked || cannot_start || t->lacks_lookup || t->rules.freeze || t->rules.lacks_zone;
+	bool is_at_risk =
+		is_unlocked || cannot_start || t->lacks_lookup || t->rules.lacks_zone || freezing_is_at_risk(t);
 
 	if (!t->control.cancel)
 		repository_note(t, BACKUP_SUCCEEDED, is_at_risk ? t->warning : "");

@@ -306,7 +306,7 @@ void site_job_create(const char *id, const struct backup_job *job, struct buf *r
 	text_fit(create.object, sizeof create.object, job->source.vm);
 	(void)snprintf(create.summary, sizeof create.summary, "%s%s%s", summaries[job->site_action],
 		       job->point[0] ? " at " : "", job->point);
-	message_encode(&backup_job_type, job, &spec);
+	backup_job_encode(job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);
 	buf_free(&spec);

@@ -2,6 +2,7 @@
  * Clones a VM by taking a hidden snapshot and restoring it. Tidying (upkeep.c) deletes that snapshot once the job has
  * ended, whether or not it succeeded. */
 #include "features/snapshots/builtin.h"
+#include "features/backup/freezing.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -25,7 +26,7 @@ int builtin_find_point(struct task *t, const char *name)
 		if (strcmp(list.points[i].name, name) != 0)
 			continue;
 		memcpy(t->spec.point, list.points[i].id, sizeof t->spec.point);
-		take_recall_warning(t, &list.points[i]);
+		freezing_recall_warning(t, &list.points[i]);
 	}
 	operation_close(&list);
 	return rc;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The copies of built-in repositories: the command's format, queries and transitions. */
-#include "base/features.h"
 #include "store/backups/former_copies.h"
 #include "store/internal.h"
 

@@ -3,6 +3,7 @@
 #include "agent/api/requests/disk_stream.h"
 
 #include "store/volumes/fetch.h"
+#include "agent/api/requests/freeze_params.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -32,7 +33,7 @@ const struct param params_disk_open[] = {
 	NODE_PARAM,
 	{"volume", PARAM_STRING, .help = "an exported volume, to read and write"},
 	{"vm", PARAM_STRING, .help = "or a VM, to read all its disks as of one instant"},
-	{"freeze", PARAM_BOOLEAN, .help = "freeze the VM's file systems for that instant"},
+	FREEZE_PARAMS,
 	{0},
 };
 const struct param params_disk_stream[] = {NODE_PARAM, STREAM_PARAM, {0}};
@@ -198,6 +199,7 @@ int method_disk_open(struct api *api, const struct msgpack_object *params, struc
 {
 	struct mark_request request = {.n_readers = 1};
 	char volume[NAME_BYTES_MAX];
+	bool freeze, is_crash_consistent;
 	size_t n = 0;
 
 	for (const struct disk_stream *s = api->disk_streams; s; s = s->next)
@@ -210,7 +212,10 @@ int method_disk_open(struct api *api, const struct msgpack_object *params, struc
 		return open_volume(api, volume, out, e);
 	if (!unpack_str(unpack_key(params, "vm"), request.vm, sizeof request.vm))
 		return err_set(e, PROTO_E_INVALID, "disk.open: specify a volume or a vm");
-	(void)unpack_bool(unpack_key(params, "freeze"), &request.freeze);
+	if (freeze_params_read(params, &freeze, &is_crash_consistent, e) < 0)
+		return e->code;
+	is_crash_consistent |= store_level(api->store) < FEATURE_DEFAULT_FREEZE;
+	request.freeze = freeze ? MARK_FREEZE_REQUIRED : is_crash_consistent ? MARK_UNFROZEN : MARK_FREEZE_OPTIONAL;
 	return open_vm(api, &request, out, e);
 }
 

@@ -59,8 +59,8 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_BACKUP_AT_RISK] = {
 		.code = "backup-at-risk", .severity = ALERT_WARNING,
 		.cause = "The last verification or drill of the VM's backups failed or is two days overdue, "
-			 "the drill took longer than its `goal`, the freeze "
-			 "that its policy requires failed, the Object Lock could not be extended, the lookup "
+			 "the drill took longer than its `goal`, the guest's freeze "
+			 "failed twice in a row, or once with `freeze`, the Object Lock could not be extended, the lookup "
 			 "files for an instant restore could not be updated, or a volume "
 			 "that is attached to it is in no policy, or not in its recovery plan.",
 		.remedy = "correct the cause, then repeat `kedge backup verify`, `drill` or `run` for the VM",

@@ -4,6 +4,7 @@
 
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/objects/jobs.h"
+#include "agent/api/requests/freeze_params.h"
 #include "agent/api/requests/scope.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
@@ -25,7 +26,7 @@
 const struct param params_backup_run[] = {
 	VM_PARAMS,
 	{"snapshot", PARAM_STRING, .help = "a name for the point, which exempts it from retention"},
-	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	FREEZE_PARAMS,
 	{0},
 };
 
@@ -55,7 +56,7 @@ const struct param params_backup_clone[] = {
 	{"name", PARAM_STRING, "the VM", .required = true},
 	{"as", PARAM_STRING, "the name of the copy, which is stopped and has a new identity", .required = true},
 	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
-	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	FREEZE_PARAMS,
 	ENCRYPTED_PARAM,
 	{0},
 };
@@ -308,7 +309,6 @@ static int read_vm(struct api *api, const struct msgpack_object *params, struct 
 	(void)node_disks(api->node, vm, &n_disks);
 	if (n_disks == 0)
 		return err_set(e, PROTO_E_INVALID, "VM '%s' has no disks to back up", ret->source.vm);
-	(void)unpack_bool(unpack_key(params, "freeze"), &ret->freeze);
 	memcpy(ret->source.key.uuid, vm->spec.uuid, sizeof ret->source.key.uuid);
 	return 0;
 }
@@ -349,7 +349,8 @@ static int plan_run(struct api *api, const struct msgpack_object *params, struct
 	if (strcmp(ret->name, BACKUP_LATEST) == 0)
 		return err_set(e, PROTO_E_INVALID,
 			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
-	if (read_subject(api, params, ret, e) < 0)
+	if (read_subject(api, params, ret, e) < 0 ||
+	    freeze_params_read(params, &ret->freeze, &ret->is_crash_consistent, e) < 0)
 		return e->code;
 	ret->is_restricted = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
 	if (ret->name[0] && !target[0])
@@ -524,7 +525,8 @@ int method_backup_restore(struct api *api, const struct msgpack_object *params, 
 static int plan_clone(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (read_vm(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
-	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
+	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0 ||
+	    freeze_params_read(params, &ret->freeze, &ret->is_crash_consistent, e) < 0)
 		return e->code;
 	if (!ret->name[0])
 		return err_set(e, PROTO_E_INVALID, "the name of the copy is missing");

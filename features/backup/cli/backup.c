@@ -8,6 +8,7 @@
 #include "cli/objects/job.h"
 #include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
+#include "cli/client/freeze_args.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -90,8 +91,7 @@ static int run_job(const struct args *args, const char *method, const struct arg
 /* Backs up the command's VM, or takes a snapshot if the name @snapshot is not NULL. */
 static int take_backup(const struct args *args, const char *snapshot, struct err *e)
 {
-	return run_job(args, "backup.run",
-		       ARGS(VM_ARGS(args), ARG_STR("snapshot", snapshot), ARG_BOOL("freeze", args->freeze)),
+	return run_job(args, "backup.run", ARGS(VM_ARGS(args), ARG_STR("snapshot", snapshot), FREEZE_ARGS(args)),
 		       args->words[0], snapshot ? "snapshot created" : "backed up", e);
 }
 
@@ -234,7 +234,7 @@ static int clone_inside(const struct args *args, struct err *e)
 		       args->words[1]);
 	return run_job(args, "backup.clone",
 		       ARGS(ARG_STR("name", args->words[0]), ARG_STR("as", args->words[1]),
-			    ARG_STR("network", args->network), ARG_BOOL("freeze", args->freeze), ENCRYPTION_ARG(args)),
+			    ARG_STR("network", args->network), FREEZE_ARGS(args), ENCRYPTION_ARG(args)),
 		       args->words[1], done, e);
 }
 
@@ -248,7 +248,7 @@ int command_vm_clone(const struct args *args, struct err *e)
 		if (!option_value(args, "--target") ||
 		    strcmp(option_value(args, "--target"), BACKUP_TARGET_BUILTIN) == 0)
 			return clone_inside(args, e);
-		rc = submit(args, "backup.run", ARGS(VM_ARGS(args), ARG_BOOL("freeze", args->freeze)), id, e);
+		rc = submit(args, "backup.run", ARGS(VM_ARGS(args), FREEZE_ARGS(args)), id, e);
 		if (rc == 0)
 			rc = job_wait_collecting(args, id, node, &warnings, e);
 	}

@@ -54,7 +54,8 @@ static const struct command site_commands[] = {
 
 static const struct command vm_commands[] = {
 	{"vm clone",
-	 "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt] [--detach]",
+	 "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze|--crash-consistent] "
+	 "[--encrypt|--decrypt] [--detach]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
 	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
@@ -68,7 +69,7 @@ static const struct command vm_commands[] = {
 	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
 	 "  kedge volume rm web-test.firmware\n"
 	 "  kedge vm set web-test firmware=uefi secure-boot=true tpm=true",
-	 "--target --network --freeze --encrypt --decrypt --detach", 2, command_vm_clone},
+	 "--target --network --freeze --crash-consistent --encrypt --decrypt --detach", 2, command_vm_clone},
 	{0},
 };
 
@@ -81,12 +82,15 @@ static const struct command volume_commands[] = {
 };
 
 static const struct command backup_commands[] = {
-	{"backup run", "VM...|--label LABEL [--target NAME] [--freeze] [--detach]", "back up a VM now",
-	 "Stores all disks as of one instant, with the VM's definition. --freeze first freezes the guest's\n"
-	 "file systems through the guest agent. --target is needed if several targets are possible. --detach\n"
-	 "does not wait for the job. To begin, see kedge explain backup-target.\n"
+	{"backup run", "VM...|--label LABEL [--target NAME] [--freeze|--crash-consistent] [--detach]",
+	 "back up a VM now",
+	 "Stores all disks as of one instant, with the VM's definition. A guest with an agent is frozen for\n"
+	 "that instant, so that the point has what it has saved; Windows is only flushed. --freeze also uses\n"
+	 "VSS on Windows, and warns if there is no agent. --crash-consistent leaves the guest alone.\n"
+	 "--target is needed if several targets are possible. --detach does not wait for the job. To begin,\n"
+	 "see kedge explain backup-target.\n"
 	 "Instead of a VM, name volume:NAME or site:configuration.",
-	 "--label --target --freeze --detach", 1 | FOR_EACH, command_backup_run},
+	 "--label --target --freeze --crash-consistent --detach", 1 | FOR_EACH, command_backup_run},
 	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
 	 "  kedge backup ls                 # this cluster's backups and their state\n"
 	 "  kedge backup ls web             # the points of a VM\n"
@@ -156,10 +160,11 @@ static const struct command backup_commands[] = {
 	 "With --ignore-policies, an admin restores a point that a policy denies.",
 	 "--as --network --target --cluster --encrypt --decrypt --instant --ignore-policies --detach", 1,
 	 command_restore},
-	{"snapshot create", "VM...|--label LABEL NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
+	{"snapshot create", "VM...|--label LABEL NAME [--target NAME] [--freeze|--crash-consistent] [--detach]",
+	 "take a snapshot of a VM",
 	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
-	 "deleted, also after kedge vm rm.",
-	 "--label --target --freeze --detach", 2 | FOR_EACH, command_snapshot_create},
+	 "deleted, also after kedge vm rm. The guest is frozen as for kedge backup run.",
+	 "--label --target --freeze --crash-consistent --detach", 2 | FOR_EACH, command_snapshot_create},
 	{"snapshot ls", "[VM] [--target NAME]", "list the snapshots of one VM, or of all", "", "--target",
 	 1 | MAY_LACK_LAST, command_snapshot_ls},
 	{"snapshot rollback",

@@ -32,6 +32,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (known > 0 && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
 		return mistake_set(m, unpack_key(root, "include"),
 				   "only VMs have snapshots; omit include, or use another target");
+	if (p->freeze && p->crash_consistent)
+		return mistake_set(m, unpack_key(root, "crash-consistent"),
+				   "freeze and crash-consistent exclude each other; omit one");
 	if (calendar_parse_window(p->window, &calendar, &e) < 0)
 		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
 	if (p->drill.schedule[0] && calendar_parse_schedule(p->drill.schedule, &calendar, &e) < 0)
@@ -102,8 +105,15 @@ static const struct field fields[] = {
 	 TEXT(window), .in_specs = true, .is_column = true, .example = "22:00-06:00"},
 	{"bandwidth", "bytes per second for each backup; 0 means unlimited", SIZE(bandwidth), .max = 1ULL << 40,
 	 .preset = "0", .in_specs = true},
-	{"freeze", "freeze the guest's file systems through the guest agent, if it responds", BOOL(freeze),
-	 .shows_default = true, .preset = "false", .in_specs = true},
+	/* False cannot mean "never": earlier releases stored and exported it for every policy that omitted the field.
+	 */
+	{"freeze",
+	 "insist on a freeze: also use VSS on Windows, freeze at intervals below a minute, and raise an alert if the "
+	 "guest has no agent; other guests are frozen without it",
+	 BOOL(freeze), .preset = "false", .in_specs = true},
+	{"crash-consistent",
+	 "do not freeze or flush guests, and so leave out what they have not yet written to their disks",
+	 BOOL(crash_consistent), .preset = "false", .in_specs = true, .level = FEATURE_DEFAULT_FREEZE},
 	{"keep", "the points to keep, besides the newest one and snapshots; if omitted, all are kept",
 	 GROUP(keep, keep_kind), .in_specs = true},
 	{"keep-erased",

@@ -41,7 +41,7 @@ struct backup_policy_spec {
 	usec_t interval, max_age;
 	char schedule[CALENDAR_BYTES_MAX], window[CALENDAR_BYTES_MAX];
 	uint64_t bandwidth;
-	bool freeze, hold_unusual;
+	bool freeze, crash_consistent, hold_unusual;
 	struct backup_keep keep;
 	usec_t keep_erased, prune_interval, verify_interval;
 	uint32_t verify_percent;

@@ -6,6 +6,7 @@
 #include "cli/objects/job.h"
 #include "cli/output/times.h"
 #include "features/backup/cli/backup.h"
+#include "cli/client/freeze_args.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -83,7 +84,7 @@ static int take(const struct args *args, const char *snapshot, struct err *e)
 	for (size_t i = 0; rc == 0 && i < w.stack.n_vms; i++)
 		rc = submit(args, "backup.run",
 			    ARGS(ARG_STR("name", w.steps[i].vm), ARG_STR("target", option_value(args, "--target")),
-				 ARG_STR("snapshot", snapshot)),
+				 ARG_STR("snapshot", snapshot), FREEZE_ARGS(args)),
 			    &w.steps[i], e);
 	rc = await_jobs(&w, rc, e);
 	work_close(&w);

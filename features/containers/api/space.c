@@ -46,7 +46,7 @@ uint64_t space_limit(struct store *store, const char *vm)
 
 /* ---- on the core loop ---- */
 
-static void response_cb(void *probe, const char *response, const char *)
+static void response_cb(void *probe, const char *response, int, const char *)
 {
 	struct space_probe *p = probe;
 

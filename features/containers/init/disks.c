@@ -38,7 +38,7 @@ struct disk {
 
 static struct disk disks[DISKS_MAX];
 static size_t n_disks;
-static uint64_t limit; /* 0: the disks do not grow by themselves */
+static uint64_t limit;    /* 0: the disks do not grow by themselves */
 static long frozen_until; /* 0: the node has not frozen the disks */
 
 static void thaw(struct disk *d)

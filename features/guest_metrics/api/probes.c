@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void response_cb(void *ctx, const char *response, const char *reason);
+static void response_cb(void *ctx, const char *response, int code, const char *reason);
 
 static void send_next(struct probe *p)
 {
@@ -19,7 +19,7 @@ static void send_next(struct probe *p)
 		p->state = PROBE_DONE;
 }
 
-static void response_cb(void *ctx, const char *response, const char *)
+static void response_cb(void *ctx, const char *response, int, const char *)
 {
 	struct probe *p = ctx;
 

@@ -4,6 +4,7 @@
 
 The guest has Debian's kernel, so it also serves to test suspend to RAM.
 """
+import concurrent.futures
 import os
 import pathlib
 import signal
@@ -13,10 +14,12 @@ import harness
 import test_backups
 from test_backups import alerts
 
-# The agent runs this before a freeze and after a thaw. The test can hold it up once, until the disk grows.
+# The agent runs this before a freeze and after a thaw. The test can hold it up once, until the disk grows,
+# or make it fail.
 HOOK = """#!/bin/sh
 size=$(cat /sys/block/vda/size)
 echo "hook=$1" >/dev/ttyS0
+[ ! -e /refuse ] || exit 1
 if rm "/hold-$1"; then
     while [ "$(cat /sys/block/vda/size)" = "$size" ]; do sleep 0.2; done
 fi
@@ -69,7 +72,7 @@ class Freeze(test_backups.Backups):
         before = self.hooks(word)
 
         def reaches_hook():
-            job = self.c.kedge(1, "backup", "run", "db", "--freeze", "--detach")["id"]
+            job = self.c.kedge(1, "backup", "run", "db", "--detach")["id"]
             self.c.wait_for(lambda: self.hooks(word) > before or self.has_succeeded(job), 60, "the hook runs")
             return self.hooks(word) > before and job
         return self.c.wait_for(reaches_hook, 120, "the agent responds in time")
@@ -91,11 +94,11 @@ class Freeze(test_backups.Backups):
 
     def test_a_frozen_point_has_a_clean_file_system(self):
         self.until_done("echo unsynced >/mnt/file")
-        self.run_kedge("backup", "run", "db")
+        self.run_kedge("backup", "run", "db", "--crash-consistent")
         self.assertIn("needs_recovery", self.inspect(self.points("db")[-1], "features"))
 
         def frozen_point():
-            self.run_kedge("backup", "run", "db", "--freeze")
+            self.run_kedge("backup", "run", "db")
             point = self.points("db")[-1]
             return point["frozen"] and point
         point = self.c.wait_for(frozen_point, 120, "the agent freezes the guest in time")
@@ -104,6 +107,59 @@ class Freeze(test_backups.Backups):
         subprocess.run(["e2fsck", "-f", "-n", self.c.root + "/point"], capture_output=True, check=True)
         self.until_done("date >/mnt/thawed && sync")
         self.check_repository("db")
+
+    def test_policies_freeze_unless_they_say_otherwise(self):
+        """Earlier releases stored `freeze: false` for every policy that omitted the field."""
+        c = self.c
+        self.until_done("true")
+        cases = {"interval: 1h, freeze: false": True, "interval: 1h, crash-consistent: true": False,
+                 "interval: 2s": False, "interval: 2s, freeze: true": True}
+        for i, (fields, is_frozen) in enumerate(cases.items()):
+            with self.subTest(fields):
+                target = f"t{i}"  # the first point on a target is due immediately
+                os.mkdir(f"{c.root}/{target}")
+                c.apply(1, f"{{kind: backup-target, name: {target}, type: directory, path: {c.root}/{target}}}\n---\n"
+                           f"{{kind: backup-policy, name: p, target: {target}, vms: [db], {fields}}}")
+                try:
+                    points = c.wait_for(lambda t=target: c.kedge(1, "backup", "ls", "db", "--target", t)["points"],
+                                        120, "the policy has taken a point", poll=0.5)
+                finally:
+                    c.command(1, "backup", "key", "export", target)
+                    c.command(1, "backup-policy", "rm", "p")
+                    c.wait_for(lambda t=target: c.command(1, "backup-target", "rm", t), 60, "the target is deleted")
+                self.assertEqual((points[0]["frozen"], points[0]["freeze_failed"]), (is_frozen, False))
+        self.assertIn("exclude each other", self.refused("backup", "run", "db", "--freeze", "--crash-consistent"))
+
+    def test_a_failure_is_shown_and_becomes_an_alert_if_it_persists(self):
+        c = self.c
+        c.apply(1, "{kind: backup-policy, name: snapshots, target: builtin, vms: [db], interval: 1d}")
+        self.addCleanup(c.command, 1, "backup-policy", "rm", "snapshots")
+        c.wait_for(lambda: c.kedge(1, "snapshot", "ls", "db")["snapshots"], 120, "the policy has taken a snapshot")
+
+        def state():
+            return [row for row in c.command(1, "backup", "ls").stdout.splitlines() if "at risk: the freeze" in row]
+        self.until_done("touch /refuse")
+        self.addCleanup(self.until_done, "rm -f /refuse")
+        self.assertIn("the freeze failed", c.kedge(1, "snapshot", "create", "db", "first")["warning"])
+        self.assertEqual(state(), [])
+        self.assertIn("the freeze failed", c.kedge(1, "snapshot", "create", "db", "second")["warning"])
+        c.wait_for(lambda: ("backup-at-risk", "db") in alerts(c), 60, "the alert is raised", poll=0.3)
+        self.assertEqual(len(state()), 1)
+        self.until_done("rm /refuse")
+        self.assertNotIn("warning", c.kedge(1, "snapshot", "create", "db", "third"))
+        c.wait_for(lambda: ("backup-at-risk", "db") not in alerts(c), 60, "the alert has cleared", poll=0.3)
+        snapshots = c.kedge(1, "snapshot", "ls", "db")["snapshots"]
+        self.assertEqual([(p["frozen"], p["freeze_failed"]) for p in snapshots[-3:]],
+                         [(False, True), (False, True), (True, False)])
+
+    def test_commands_continue_during_freezes(self):
+        """The agent would refuse a poll of the command while it is frozen."""
+        self.until_done("true")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            backups = pool.submit(lambda: [self.c.kedge(1, "backup", "run", "db") for _ in range(4)])
+            while not backups.done():
+                self.in_guest("date >/mnt/busy")
+        self.assertTrue(any(point["frozen"] for point in self.points("db")[-len(backups.result()):]))
 
     def test_a_failing_thaw_is_an_alert(self):
         alert = ("backup-thaw-failing", "db")

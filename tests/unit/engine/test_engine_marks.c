@@ -19,19 +19,23 @@
 
 #include <cmocka.h>
 
-#define BLOCK  ((uint64_t)64 << 10)
-#define THAWED "{\"return\":\"thawed\"}"
-#define FROZEN "{\"return\":\"frozen\"}"
-#define TWO    "{\"return\":2}"
+#define BLOCK   ((uint64_t)64 << 10)
+#define THAWED  "{\"return\":\"thawed\"}"
+#define FROZEN  "{\"return\":\"frozen\"}"
+#define TWO     "{\"return\":2}"
+#define ZERO    "{\"return\":0}"
+#define LINUX   "{\"return\":{\"name\":\"mswindows\",\"version-id\":\"13\",\"id\":\"debian\"}}"
+#define WINDOWS "{\"return\":{\"version-id\":\"2022\",\"id\":\"mswindows\"}}"
+#define PID     "{\"return\":{\"pid\":4711}}"
 
 static struct world {
 	struct host *h;
 	struct marks *marks;
 	struct store_volume disk;
 	size_t n_disks;
-	bool has_lease, is_migrating, is_pinned, is_done;
+	bool has_lease, is_migrating, is_pinned, is_done, is_container, is_starting;
 	uint64_t gen;
-	char command[64]; /* that awaits its response */
+	char command[512]; /* that awaits its response */
 	guests_agent_cb cb;
 	void *ctx;
 	struct mark_result result;
@@ -67,9 +71,9 @@ bool node_knows(const struct node *)
 	return true;
 }
 
-uint64_t guests_generation(const struct guests *, const char *)
+uint64_t guests_generation(const struct guests *, const char *vm)
 {
-	return w.gen;
+	return strcmp(vm, "vm") == 0 ? w.gen : 0;
 }
 
 bool guests_pin(struct guests *, const char *, uint64_t, bool is_pinned)
@@ -78,9 +82,16 @@ bool guests_pin(struct guests *, const char *, uint64_t, bool is_pinned)
 	return !w.is_migrating;
 }
 
+bool guests_is_container(struct guests *, const char *, uint64_t)
+{
+	return w.is_container;
+}
+
 bool guests_call_agent(struct guests *, const char *, uint64_t, const char *command, guests_agent_cb cb, void *ctx)
 {
 	assert_null(w.cb);
+	if (w.is_starting)
+		return false;
 	(void)snprintf(w.command, sizeof w.command, "%s", command);
 	w.cb = cb;
 	w.ctx = ctx;
@@ -115,18 +126,24 @@ static bool has_note(void)
 	return access(path, F_OK) == 0;
 }
 
-/* The next command must be @command. @response NULL: it times out. */
-static void agent(const char *command, const char *response)
+/* The next command must contain @command. It gets @response, or else fails with @code. */
+static void respond(const char *command, const char *response, int code)
 {
 	guests_agent_cb cb;
 
 	UNTIL(w.h->lab, is_called());
 	assert_non_null(strstr(w.command, command));
-	if (strcmp(command, "-status") != 0)
+	if (strstr(w.command, "-freeze") || strstr(w.command, "-thaw"))
 		assert_true(has_note() && w.is_pinned);
 	cb = w.cb;
 	w.cb = NULL;
-	cb(w.ctx, response, response ? "" : "no response");
+	cb(w.ctx, response, code, response ? "" : "no response");
+}
+
+/* @response NULL: it times out. */
+static void agent(const char *command, const char *response)
+{
+	respond(command, response, response ? 0 : -EIO);
 }
 
 static void done_cb(void *, const struct mark_result *result)
@@ -156,14 +173,21 @@ static int mark(const struct mark_request *request)
 
 static void begin_frozen(void)
 {
-	begin(&(struct mark_request){.vm = "vm", .n_readers = 1, .freeze = true});
+	begin(&(struct mark_request){.vm = "vm", .n_readers = 1, .freeze = MARK_FREEZE_REQUIRED});
 }
 
+static void begin_optional(void)
+{
+	begin(&(struct mark_request){.vm = "vm", .n_readers = 1, .freeze = MARK_FREEZE_OPTIONAL});
+}
+
+/* An empty @text expects no failure. */
 static void assert_marked(bool is_frozen, const char *text)
 {
 	assert_int_equal(outcome(), 0);
 	assert_int_equal(w.result.is_frozen, is_frozen);
 	assert_non_null(strstr(w.result.text, text));
+	assert_int_equal(w.result.text[0] != '\0', text[0] != '\0');
 	(void)close(w.result.views[0][0].fd);
 }
 
@@ -358,7 +382,7 @@ static void without_a_freeze_the_mark_is_crash_consistent(void **state)
 	begin_frozen();
 	agent("-status", THAWED);
 	agent("-freeze", TWO);
-	agent("-thaw", "{\"return\":0}");
+	agent("-thaw", ZERO);
 	assert_marked(false, "no file system");
 	w.is_migrating = true;
 	begin_frozen();
@@ -423,6 +447,102 @@ static void the_next_kedged_thaws(void **state)
 	assert_released();
 }
 
+static void an_optional_freeze_fails_only_if_there_is_something_to_freeze(void **state)
+{
+	start(state);
+	begin_optional();
+	respond("-osinfo", NULL, -ENOTCONN);
+	assert_marked(false, "");
+	begin_optional();
+	agent("-osinfo", LINUX);
+	agent("-status", THAWED);
+	agent("-freeze", ZERO);
+	agent("-thaw", ZERO);
+	assert_marked(false, "");
+	begin_optional();
+	agent("-osinfo", LINUX);
+	agent("-status", THAWED);
+	agent("-freeze", TWO);
+	agent("-thaw", ZERO);
+	assert_marked(false, "no file system");
+	begin_optional();
+	agent("-osinfo", NULL);
+	assert_marked(false, "no response");
+	begin_optional();
+	respond("-osinfo", NULL, -EOPNOTSUPP); /* it could be Windows */
+	assert_marked(false, "refuses");
+	w.is_container = true;
+	begin_optional();
+	agent("-osinfo", LINUX);
+	respond("-status", NULL, -EOPNOTSUPP);
+	assert_marked(false, "kedge vm pull");
+	w.is_starting = true;
+	begin_optional();
+	assert_marked(false, "");
+	assert_released();
+}
+
+/* No command of the family guest-fsfreeze reaches it, because agent() accepts only the expected one. */
+static void windows_is_only_flushed(void **state)
+{
+	start(state);
+	begin_optional();
+	agent("-osinfo", WINDOWS);
+	agent("Write-VolumeCache", PID);
+	agent("4711", "{\"return\":{\"exited\":false}}");
+	agent("4711", NULL);
+	assert_false(after_step(&w.is_done));
+	agent("4711", "{\"return\":{\"exitcode\":0,\"exited\":true}}");
+	assert_marked(false, "");
+	begin_optional();
+	agent("-osinfo", WINDOWS);
+	agent("Write-VolumeCache", PID);
+	agent("4711", "{\"return\":{\"exitcode\":1,\"exited\":true}}");
+	assert_marked(false, "did not flush");
+	begin_optional();
+	agent("-osinfo", WINDOWS);
+	respond("Write-VolumeCache", NULL, -EOPNOTSUPP);
+	assert_marked(false, "did not flush");
+	assert_false(is_called());
+}
+
+static void a_volume_freezes_the_guest_that_it_is_attached_to(void **state)
+{
+	const struct mark_request request = {.vm = ":" ID, .n_readers = 1, .freeze = MARK_FREEZE_OPTIONAL};
+
+	start(state);
+	begin(&request);
+	assert_marked(false, "");
+	text_fit(w.disk.vm, sizeof w.disk.vm, "vm");
+	begin(&request);
+	agent("-osinfo", LINUX);
+	agent("-status", THAWED);
+	agent("-freeze", TWO);
+	agent("-thaw", TWO);
+	assert_marked(true, "");
+}
+
+/* The engine has no view left until the guest has been thawed. */
+static void a_mark_that_is_too_slow_for_a_freeze_is_repeated_without_one(void **state)
+{
+	int views[256];
+
+	start(state);
+	for (size_t i = 0; i < ARRAY_LEN(views); i++) {
+		if (i % MARK_READERS_MAX == 0)
+			assert_int_equal(mark(&(struct mark_request){.vm = "vm", .n_readers = MARK_READERS_MAX}), 0);
+		views[i] = w.result.views[i % MARK_READERS_MAX][0].fd;
+	}
+	begin_frozen();
+	agent("-status", THAWED);
+	agent("-freeze", TWO);
+	agent("-thaw", TWO);
+	for (size_t i = 0; i < ARRAY_LEN(views); i++)
+		(void)close(views[i]);
+	assert_marked(false, "too busy or slow");
+	assert_released();
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_one, tear_down)
@@ -436,6 +556,10 @@ int main(void)
 		TEST(the_thaw_is_repeated),
 		TEST(a_failed_mark_thaws),
 		TEST(the_next_kedged_thaws),
+		TEST(an_optional_freeze_fails_only_if_there_is_something_to_freeze),
+		TEST(windows_is_only_flushed),
+		TEST(a_mark_that_is_too_slow_for_a_freeze_is_repeated_without_one),
+		TEST(a_volume_freezes_the_guest_that_it_is_attached_to),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -38,7 +38,7 @@ const LAYOUTS: Record<string, { main(): string[]; initial: Doc; refersTo?: Recor
     initial: {},
   },
   'backup-policy': {
-    main: () => ['name', 'target', 'schedule', 'interval', 'window', 'freeze', 'vms', 'match-labels', 'keep', 'drill'],
+    main: () => ['name', 'target', 'schedule', 'interval', 'window', 'vms', 'match-labels', 'keep', 'drill'],
     initial: {},
     refersTo: { vms: 'vm' },
   },

@@ -22,8 +22,9 @@ export const IN_CLUSTER = 'In the cluster';
 const USUAL_TARGET = 'Each VM’s usual target';
 const ORIGINAL = 'The original VM', COPY = 'A copy';
 
+const AUTOMATIC = 'Automatic', ALWAYS = 'Always, with VSS on Windows', NEVER = 'Never (crash-consistent)';
 const FREEZE: Schema = {
-  type: 'boolean', description: 'flush and freeze the file systems first; requires the guest agent, and is skipped without it',
+  enum: [AUTOMATIC, ALWAYS, NEVER], default: AUTOMATIC, description: 'a guest with an agent first writes its saved files to the disks',
 };
 const VOLUMES: Schema = {
   enum: [SAME_VOLUMES, ENCRYPTED, PLAIN], default: SAME_VOLUMES, description: 'encrypted volumes require an active encryption policy',
@@ -65,8 +66,12 @@ function snapshotTargetField(): Schema | false {
   return names.length > 0 && { enum: [IN_CLUSTER, ...names], default: IN_CLUSTER, title: 'Location', description: 'a snapshot in the cluster is lost with it' };
 }
 
+function freezeParameters(choice: Json): Doc {
+  return choice === ALWAYS ? { freeze: true } : choice === NEVER ? { crash_consistent: true } : {};
+}
+
 function snapshotRequest(vm: string, { name, target, freeze }: Doc): Doc {
-  return { name: vm, snapshot: name, target: target === IN_CLUSTER ? BUILTIN : target, freeze };
+  return { name: vm, snapshot: name, target: target === IN_CLUSTER ? BUILTIN : target, ...freezeParameters(freeze) };
 }
 
 function networkField(): Schema {
@@ -98,7 +103,7 @@ export function backUp(vm: string): void {
     title: `Back up ${vm}`, about: ['vm', vm], confirm: 'Back up', required: ['target'],
     text: () => [h('p', {}, BACKUP_TEXT), noTargetNote()],
     fields: () => ({ target: targetField(vm), freeze: FREEZE }),
-    submit: values => runJob(`Backup of ${vm}`, 'backup.run', { ...values, name: vm }),
+    submit: ({ target, freeze }) => runJob(`Backup of ${vm}`, 'backup.run', { name: vm, target, ...freezeParameters(freeze) }),
   });
 }
 
@@ -115,7 +120,8 @@ export function backUpAll(vms: Vm[]): void {
     submit: async ({ target, freeze }) => {
       if (target === USUAL_TARGET && !backups().data) throw new Error('The usual targets are not known yet. Try again, or choose a target.');
       runBatch(title, vms, async ({ name }, work) =>
-        (await work.completeJob('backup.run', { name, freeze, target: target === USUAL_TARGET ? targetField(name).default : target })).warning);
+        (await work.completeJob('backup.run',
+          { name, ...freezeParameters(freeze), target: target === USUAL_TARGET ? targetField(name).default : target })).warning);
     },
   });
 }
@@ -148,7 +154,7 @@ export function clone(vm: string): void {
     text: () => [h('p', {}, `The disks of ${vm} are copied as they are now. The guest keeps running.`), h('p', {}, COPY_TEXT)],
     fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), volumes: VOLUMES, freeze: FREEZE }),
     submit: ({ name, network, volumes, freeze }) => runJob(`Cloning ${vm} as ${name}`, 'backup.clone',
-      { name: vm, as: name, network: networkOf(network), encrypted: encryptedOf(volumes), freeze }),
+      { name: vm, as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ...freezeParameters(freeze) }),
   });
 }
 

@@ -159,7 +159,6 @@ function* protectionQuestions(answers: Answers): Questions {
       help: 'Every guest must print it to pass. If it is blank, the QEMU guest agent must respond instead.',
     };
   }
-  yield { name: 'freeze', label: 'Freeze file systems for a moment', type: 'check', help: 'Gives cleaner backups of guests that run the QEMU guest agent.' };
 }
 
 function urlOf({ storage, server, share = '', endpoint, bucket }: Answers): string | undefined {
@@ -175,12 +174,12 @@ function storageDocuments(answers: Answers): Doc[] {
 }
 
 function policyDocument(answers: Answers): Doc {
-  const { name, target, existing, vms, label, days, time, zone, retention = '', freeze, hold, drill, console } = answers;
+  const { name, target, existing, vms, label, days, time, zone, retention = '', hold, drill, console } = answers;
   const [key = '', ...value] = label?.split('=') ?? [];
   return {
     kind: 'backup-policy', name, target: target ?? existing, vms: linesOf(vms), 'match-labels': label && { [key]: value.join('=') },
     ...time ? { schedule: `${days} at ${time}, ${zone}` } : { interval: '1h' },
-    keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] }, freeze: freeze && true,
+    keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] },
     'hold-unusual': Boolean(hold), drill: drill && { interval: '7d', console },
   };
 }
