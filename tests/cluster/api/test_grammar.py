@@ -133,7 +133,8 @@ class WithCluster(harness.ClusterCase):
         self.addCleanup(self.do, "vm rm bare")
         self.assertEqual(self.on_terminal("backup ls").partition("In no backup policy")[2].count("bare"), 1)
         self.assertNotIn("bare", self.do("backup ls"))
-        self.assertIn({"kind": "vm", "name": "bare"}, json.loads(self.on_terminal("backup ls --json"))["uncovered"])
+        listed = json.loads(self.on_terminal("backup ls --json").removesuffix("<end>"))
+        self.assertIn({"kind": "vm", "name": "bare"}, listed["uncovered"])
 
     def test_every_field_is_an_option(self):
         for kind, fields in kinds().items():
