@@ -57,7 +57,8 @@ class Site(test_backups.Backups, test_clock.Clocks):
 
     def expect_backups(self, *names: str) -> None:
         def is_so() -> bool:
-            rows = [row for row in self.c.kedge(1, "backup", "ls")["backups"] if row["scheduled"] and row["target"] == "nas"]
+            listed = self.c.kedge(1, "backup", "ls")["backups"]
+            rows = [row for row in listed if row["scheduled"] and row["target"] == "nas"]
             return {row["vm"] for row in rows} == set(names) and all(row["points"] for row in rows)
 
         self.c.wait_for(is_so, WAIT_S, f"exactly {names} are backed up", poll=0.3)
@@ -96,11 +97,12 @@ class Alert(Site):
 
         c.apply(1, text_of(policy("all", include=["none"])))
         self.expect_named("volume claim", "volume archive", "image setup", "secret pin")
-        self.assertIn("or only none", c.apply(1, text_of(policy("all", include=["none", "images"])), check=False).stderr)
+        mixed = text_of(policy("all", include=["none", "images"]))
+        self.assertIn("or only none", c.apply(1, mixed, check=False).stderr)
         c.apply(1, text_of(policy("all")))
         self.expect_named()
-        self.expect_backups("erp", "till", "scratch", "kept-1", "stateless-1", "volume:claim", "volume:archive", iso, unused,
-                            "site:configuration")
+        self.expect_backups("erp", "till", "scratch", "kept-1", "stateless-1", "volume:claim", "volume:archive",
+                            iso, unused, "site:configuration")
 
 
 class ManyNames(Site):
