@@ -49,7 +49,7 @@ class Panels(unittest.TestCase):
         def site(name: str, values: str = "1x40", answer: str = "yes", critical: int = 0, warning: int = 0) -> None:
             count = values.partition("x")[2]
             series['kedge_quorum{cluster="%s"}' % name] = values
-            for metric, value in {'node_failover{node="n1",answer="yes",': 1,
+            for metric, value in {'node_failover{node="n1",answer="yes",': 1, 'node_failover{node="n1",answer="no",': 0,
                                   'node_failover{node="n2",answer="%s",' % answer: 1,
                                   'alerts{severity="critical",': critical, 'alerts{severity="warning",': warning,
                                   'vm_wanted{vm="a",': 1, 'vm_wanted{vm="b",': 1, 'vm_wanted{vm="c",': 1,
