@@ -13,7 +13,7 @@ kedge_library(store SOURCES
   objects/apply_project.c objects/apply_resource.c objects/job.c objects/owners.c objects/project.c objects/resource.c
   objects/resource_builtin.c
   vms/apply_deleted.c vms/apply_spec.c vms/apply_vm.c vms/condition.c vms/deleted.c vms/devices.c vms/disk_names.c
-  vms/failures.c vms/hotplug.c vms/migration.c vms/patching.c vms/platform.c vms/protect.c vms/rename.c vms/shutdown.c
+  vms/drill.c vms/failures.c vms/hotplug.c vms/migration.c vms/patching.c vms/platform.c vms/protect.c vms/rename.c vms/shutdown.c
   volumes/absent.c volumes/apply_disk.c volumes/apply_export.c volumes/apply_image.c volumes/apply_kept.c
   volumes/apply_seal.c volumes/apply_volume.c volumes/apply_volume_delete.c volumes/declaration.c volumes/fetch.c
   volumes/findings.c volumes/query_image.c volumes/query_volume.c volumes/rewinds.c volumes/rollback.c

@@ -218,6 +218,7 @@ struct explaining {
 /* The applied placement rules. */
 struct node_rules {
 	bool has_policy, is_used;
+	bool is_defined; /* it is used, and not only for a drill */
 	struct placement_policy_spec *policy;
 	struct node_profile_spec *profiles[NODES_MAX + 1];
 	node_set_t zones[NODES_MAX + 1];

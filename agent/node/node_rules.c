@@ -5,6 +5,7 @@
 #include "agent/node/profiles.h"
 #include "proto/resource/resource.h"
 #include "store/database/unreadable.h"
+#include "store/vms/drill.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -39,7 +40,7 @@ bool node_has_rules(const struct node *n)
 	for (size_t i = 0; limit > 0 && i < n->n_nodes; i++)
 		if (n->leader_nodes[n->nodes[i].node].flaps.count >= limit)
 			return true;
-	return n->rules.is_used;
+	return n->rules.is_defined;
 }
 
 const struct placement_policy_spec *node_policy(const struct node *n)
@@ -192,6 +193,12 @@ static void read_cluster(struct node *n, const struct node_profile_spec *suppose
 	}
 }
 
+/* The VM of a drill is preemptible: it has the priority 0, so it yields to a failover, and no verdict counts it. */
+static void mark_drill(const struct node *n, struct vm_rules *vm)
+{
+	vm->own.is_preemptible |= store_is_drill(n->config.store, vm_kind.name, vm->name);
+}
+
 static void read_vm(const struct node *n, const char name[NAME_BYTES_MAX], struct vm_rules *ret)
 {
 	struct store_resource row;
@@ -200,6 +207,7 @@ static void read_vm(const struct node *n, const char name[NAME_BYTES_MAX], struc
 	memcpy(ret->name, name, sizeof ret->name);
 	memcpy(ret->project, row.project, sizeof ret->project);
 	read_spec(n, &vm_kind, name, ret);
+	mark_drill(n, ret);
 }
 
 static void visit_vm_cb(void *node, const struct resource_key *key, const struct store_resource *row,
@@ -215,6 +223,7 @@ static void visit_vm_cb(void *node, const struct resource_key *key, const struct
 		memcpy(rules->name, vm->spec.name, sizeof rules->name);
 		memcpy(rules->project, row->project, sizeof rules->project);
 		resolve_stored(n, u.root, rules);
+		mark_drill(n, rules);
 	}
 	unpack_free(&u);
 }
@@ -251,11 +260,16 @@ static bool has_rule(const struct vm_rules *vm)
 	       vm->own.is_preemptible || vm->own.spreads_replicas;
 }
 
-static void relink(struct node_rules *r)
+static void relink(struct node *n)
 {
-	r->is_used = r->has_policy;
+	struct node_rules *r = &n->rules;
+
+	r->is_used = r->is_defined = r->has_policy;
 	for (size_t i = 0; i < r->n_vms; i++)
-		r->is_used |= has_rule(&r->vms[i]);
+		if (has_rule(&r->vms[i])) {
+			r->is_used = true;
+			r->is_defined |= !store_is_drill(n->config.store, vm_kind.name, r->vms[i].name);
+		}
 	if (r->is_used)
 		node_rules_link(r->vms, r->n_vms, r->linked);
 }
@@ -276,7 +290,7 @@ void node_rules_follow_cpu(struct node *n, node_id_t node)
 		has_changed |= vm->own.excluded != before;
 	}
 	if (has_changed)
-		relink(r);
+		relink(n);
 }
 
 void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
@@ -298,7 +312,7 @@ void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
 		if (row)
 			read_vm(n, row->spec.name, &r->vms[row - n->vms]);
 	}
-	relink(r);
+	relink(n);
 }
 
 void node_view_awaited(const struct node *n, const struct store_vm *row, struct scheduler_vm *vm)

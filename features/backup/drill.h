@@ -5,9 +5,7 @@
 #define KEDGE_BACKUP_DRILL_H
 
 #include "features/backup/liveness.h"
-
-/* The label on the VMs and the network that a stack's drill creates. Its value is JOB.ATTEMPT. */
-#define DRILL_JOB_LABEL "kedge-drill-job"
+#include "store/vms/drill.h"
 
 /* The state of one VM that a drill boots. Zero-initialize it, set life.vm, and free @text afterwards. */
 struct drill {

@@ -6,6 +6,7 @@
 #include "agent/api/requests/scope.h"
 #include "agent/api/standby/promise.h"
 #include "proto/resource/resource.h"
+#include "store/vms/drill.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -190,7 +191,8 @@ int method_capacity_simulate(struct api *api, const struct msgpack_object *param
 	for (size_t i = 0; i < view->n_vms; i++) {
 		struct outcome o = outcome_of(api, s, failed, i);
 
-		if (o.result && scope_shows(api, api->caller, "vm", view->vms[i].name))
+		if (o.result && scope_shows(api, api->caller, "vm", view->vms[i].name) &&
+		    !store_is_drill(api->store, "vm", view->vms[i].name))
 			pack_outcome(api, view->vms[i].name, &o, out);
 	}
 	pack_end(out);

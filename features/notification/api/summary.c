@@ -3,6 +3,7 @@
 #include "features/notification/api/target.h"
 
 #include "agent/api/objects/observations.h"
+#include "store/vms/drill.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +24,8 @@ static void add_guests(struct summary *s)
 	struct buf lines = {0};
 
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
-		enum guest_state state = vm->is_export ? GUEST_STOPPED : observations_judge(s->api, vm).state;
+		bool counts = !vm->is_export && !store_is_drill(s->api->store, "vm", vm->spec.name);
+		enum guest_state state = counts ? observations_judge(s->api, vm).state : GUEST_STOPPED;
 
 		wanted += state != GUEST_STOPPED;
 		if (state != GUEST_STOPPED && state != GUEST_UP && state != GUEST_UNKNOWN && down++ < LINES_MAX)
