@@ -12,7 +12,8 @@
 
 #define MESSAGE_BYTES  1024
 #define CONSOLES_SHOWN 3
-#define MEMBER_COLUMNS 4 /* of the nodes, for a user without a cluster-wide role */
+#define EFFECTS_SHOWN  10 /* the consequences of one alert */
+#define MEMBER_COLUMNS 4  /* of the nodes, for a user without a cluster-wide role */
 
 int ask_and_maybe_print(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
 {
@@ -290,37 +291,45 @@ static void print_silence(const struct msgpack_object *alert)
 			     text_of(silence, "by", by, sizeof by), text_of(silence, "reason", reason, sizeof reason));
 }
 
-static bool is_symptom(const struct msgpack_object *alert)
+static bool is_consequence(const struct msgpack_object *alert)
 {
-	return unpack_is_str(unpack_key(alert, "symptom_of"));
+	return unpack_key(alert, "caused_by") != NULL;
 }
 
-/* Returns the first of @alerts that @symptom names as its cause, or NULL. */
-static const struct msgpack_object *cause_of(const struct msgpack_object *alerts, const struct msgpack_object *symptom)
+/* Returns the first of @alerts that @consequence names as its cause, or NULL. */
+static const struct msgpack_object *cause_of(const struct msgpack_object *alerts,
+					     const struct msgpack_object *consequence)
 {
 	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
 	const struct msgpack_object *a;
 
-	(void)text_of(symptom, "symptom_of", code, sizeof code);
-	(void)text_of(symptom, "object", object, sizeof object);
+	(void)text_of(unpack_key(consequence, "caused_by"), "code", code, sizeof code);
+	(void)text_of(unpack_key(consequence, "caused_by"), "object", object, sizeof object);
 	for (size_t i = 0; code[0] && (a = unpack_at(alerts, i)); i++)
-		if (has_text(a, "code", code) && has_text(a, "object", object) && !is_symptom(a))
+		if (has_text(a, "code", code) && has_text(a, "object", object) && !is_consequence(a))
 			return a;
 	return NULL;
 }
 
-static void print_symptoms(const struct msgpack_object *alerts, const struct msgpack_object *cause)
+/* The remedy of the cause covers its consequences. Only a symptom, which is about the same object, adds its own. */
+static void print_consequences(const struct msgpack_object *alerts, const struct msgpack_object *cause)
 {
-	char text[MESSAGE_BYTES];
+	char text[MESSAGE_BYTES], remedy[MESSAGE_BYTES];
 	const struct msgpack_object *a;
+	size_t count = 0;
 
 	for (size_t i = 0; (a = unpack_at(alerts, i)); i++) {
-		if (!is_symptom(a) || cause_of(alerts, a) != cause)
+		if (cause_of(alerts, a) != cause || count++ >= EFFECTS_SHOWN)
 			continue;
-		(void)printf("    symptom: %s", text_of(a, "text", text, sizeof text));
-		(void)text_of(a, "remedy", text, sizeof text);
-		(void)printf("%s%s\n", text[0] ? ": " : "", text);
+		(void)text_of(a, "text", text, sizeof text);
+		(void)text_of(a, "remedy", remedy, sizeof remedy);
+		if (unpack_key(a, "symptom_of"))
+			(void)printf("    symptom: %s%s%s\n", text, remedy[0] ? ": " : "", remedy);
+		else
+			(void)printf("    consequence: %s\n", text);
 	}
+	if (count > EFFECTS_SHOWN)
+		(void)printf("    and %zu more (kedge alert ls)\n", count - EFFECTS_SHOWN);
 }
 
 /* A guest that is within its time to boot is no problem yet, but all is not well either. */
@@ -355,12 +364,12 @@ static void print_problems(const struct args *args, const struct msgpack_object 
 	}
 	(void)printf("\nwhat is wrong:\n");
 	for (size_t i = 0, shown = 0; i < unpack_count(problems); i++) { /* each has its alert at the same place */
-		if (is_symptom(unpack_at(alerts, i)))
+		if (is_consequence(unpack_at(alerts, i)))
 			continue;
 		(void)text_of(unpack_at(alerts, i), "remedy", remedy, sizeof remedy);
 		(void)printf("  - %s%s%s\n", text_copy(unpack_at(problems, i), text, sizeof text),
 			     remedy[0] ? "\n    " : "", remedy);
-		print_symptoms(alerts, unpack_at(alerts, i));
+		print_consequences(alerts, unpack_at(alerts, i));
 		print_silence(unpack_at(alerts, i));
 		if (has_text(unpack_at(alerts, i), "code", "vm-not-responding") && shown++ < CONSOLES_SHOWN)
 			print_last_lines(args, text_of(unpack_at(alerts, i), "object", text, NAME_BYTES_MAX));
@@ -380,7 +389,7 @@ static void print_for_check(const struct msgpack_object *alerts, const struct ms
 	if (text_of(a, "remedy", text, sizeof text)[0])
 		(void)printf(": %s", text);
 	(void)printf("\n");
-	print_symptoms(alerts, a);
+	print_consequences(alerts, a);
 	print_silence(a);
 }
 
@@ -392,7 +401,7 @@ static int check(const struct msgpack_object *s, bool quiet)
 	size_t n = 0;
 
 	for (size_t i = 0; (a = unpack_at(alerts, i)); i++) {
-		n += !is_symptom(a);
+		n += !is_consequence(a);
 		if (has_text(a, "severity", "critical"))
 			code = CHECK_CRITICAL;
 	}
@@ -404,7 +413,7 @@ static int check(const struct msgpack_object *s, bool quiet)
 	else
 		(void)printf("%zu problem%s.%s%s\n", n, n == 1 ? "" : "s", text[0] ? " " : "", wording_of(text));
 	for (size_t i = 0; (a = unpack_at(alerts, i)); i++)
-		if (!is_symptom(a))
+		if (!is_consequence(a))
 			print_for_check(alerts, a);
 	return code;
 }

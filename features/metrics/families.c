@@ -124,13 +124,20 @@ static bool has_same_labels(const struct view_alert *a, const struct view_alert 
 	return a->code == b->code && a->is_critical == b->is_critical && strcmp(a->object, b->object) == 0;
 }
 
-/* A series can stand for several alerts, such as those of two disks in a node. */
-static bool are_all_silenced(const struct view *v, const struct view_alert *alert)
+/* A series can stand for several alerts, such as those of two disks in a node. It has a mark if all of them have it. */
+static void put_marks(struct out *o, const struct view *v, const struct view_alert *alert, const char *severity)
 {
-	for (size_t i = 0; i < v->n_alerts; i++)
-		if (!v->alerts[i].is_silenced && has_same_labels(&v->alerts[i], alert))
-			return false;
-	return true;
+	bool is_silenced = true, is_consequence = !v->is_narrow; /* a project's members do not see the cause */
+
+	for (const struct view_alert *a = v->alerts; a < v->alerts + v->n_alerts; a++)
+		if (has_same_labels(a, alert)) {
+			is_silenced &= a->is_silenced;
+			is_consequence &= a->is_consequence;
+		}
+	if (is_silenced)
+		put_series(o, M_alert_silenced, "", LABELS(alert->code, severity, alert->object), 1);
+	if (is_consequence)
+		put_series(o, M_alert_consequence, "", LABELS(alert->code, severity, alert->object), 1);
 }
 
 static bool is_repeated(const struct view_alert *first, const struct view_alert *alert)
@@ -170,8 +177,7 @@ static void put_cluster(struct out *o, const struct view *v)
 		if (is_repeated(v->alerts, a))
 			continue;
 		put_series(o, M_alert, "", LABELS(a->code, severities[a->is_critical], a->object), 1);
-		if (a->is_silenced && are_all_silenced(v, a))
-			put_series(o, M_alert_silenced, "", LABELS(a->code, severities[a->is_critical], a->object), 1);
+		put_marks(o, v, a, severities[a->is_critical]);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(severities); i++)
 		put(o, M_alerts, severities[i], (double)counts[i]);

@@ -21,6 +21,7 @@
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \
 	X(alert_silenced, gauge, "1 for each active alert that is silenced.", "code", "severity", "object") \
+	X(alert_consequence, gauge, "1 for each active alert that only follows from another, which is at least as severe.", "code", "severity", "object") \
 	X(node_up, gauge, "1 if the exporting node is connected to the node.", "node") \
 	X(node_asleep, gauge, "1 if the node is powered off on purpose, or is being woken.", "node") \
 	X(node_leader, gauge, "1 if the node is the leader.", "node") \

@@ -226,6 +226,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 		v->alerts[i].code = alert_code_name(rows[i].key);
 		v->alerts[i].is_critical = rows[i].severity == ALERT_CRITICAL;
 		v->alerts[i].is_silenced = store_silence_of(&silences, rows[i].key, rows[i].severity) != NULL;
+		v->alerts[i].is_consequence = alert_find_cause(m->config.api, &rows[i], rows, v->n_alerts) != NULL;
 		memcpy(v->alerts[i].object, rows[i].object, NAME_BYTES_MAX);
 		memcpy(v->alerts[i].key, rows[i].key, ALERT_KEY_BYTES_MAX);
 	}

@@ -55,7 +55,7 @@ struct view_volume {
 
 struct view_alert {
 	const char *code; /* static */
-	bool is_critical, is_silenced;
+	bool is_critical, is_silenced, is_consequence;
 	char object[NAME_BYTES_MAX], key[ALERT_KEY_BYTES_MAX];
 };
 

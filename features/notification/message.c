@@ -9,8 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define VMS_IN_TITLE 3
-#define VMS_IN_TEXT  30
+#define VMS_IN_TITLE         3
+#define VMS_IN_TEXT          30
+#define CONSEQUENCES_IN_TEXT 10
 
 static const char *const status_names[] = {[NOTICE_FIRING] = "firing",     [NOTICE_RESOLVED] = "resolved",
 					   [NOTICE_TEST] = "test",         [NOTICE_HEARTBEAT] = "heartbeat",
@@ -106,19 +107,10 @@ void notice_link(const struct notice *n, struct buf *ret)
 		buf_printf(ret, "vms/%s", first->object);
 }
 
-static size_t count_folded(const struct notice *n)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < n->firing.n; i++)
-		count += n->firing.v[i].is_folded;
-	return count;
-}
-
 static void write_alerts_title(const struct notice *n, struct buf *ret)
 {
 	const struct notice_alert *first = n->firing.v;
-	size_t count = n->n_firing - count_folded(n);
+	size_t count = n->n_firing - n->n_consequences;
 
 	buf_printf(ret, "%s%s: %s%s%s", n->is_reminder ? "still " : "", severity_name(first), first->code,
 		   first->object[0] ? " " : "", first->object);
@@ -200,25 +192,29 @@ static void print_firing(const struct notice_alert *a, struct buf *ret)
 		buf_printf(ret, "    | %.*s\n", (int)strcspn(line, "\n"), line);
 }
 
+static void print_consequences(const struct notice_alerts *all, const struct notice_alert *cause, struct buf *ret)
+{
+	size_t count = 0;
+
+	for (const struct notice_alert *a = all->v; a < all->v + all->n; a++)
+		if (a->cause && strcmp(a->cause, cause->code) == 0 && strcmp(a->cause_object, cause->object) == 0 &&
+		    count++ < CONSEQUENCES_IN_TEXT)
+			buf_printf(ret, "  consequence: %s\n", a->text);
+	if (count > CONSEQUENCES_IN_TEXT)
+		buf_printf(ret, "  and %zu more\n", count - CONSEQUENCES_IN_TEXT);
+}
+
 static void print_alerts(const struct notice *n, struct buf *ret)
 {
-	size_t n_folded = count_folded(n);
-
 	for (size_t i = 0; i < n->firing.n; i++)
-		if (!n->firing.v[i].is_folded)
+		if (!n->firing.v[i].cause) {
 			print_firing(&n->firing.v[i], ret);
-	for (size_t i = 0; i < n->firing.n; i++)
-		if (n->firing.v[i].is_symptom) {
-			print_alert("symptom", &n->firing.v[i], ret);
-			n_folded--;
+			print_consequences(&n->firing, &n->firing.v[i], ret);
 		}
-	if (n_folded > 0)
-		buf_printf(ret, "\n%zu warning%s about replicas and failover follow%s from that.\n", n_folded,
-			   n_folded > 1 ? "s" : "", n_folded > 1 ? "" : "s");
 	if (n->n_firing > n->firing.n && n->firing.n > 0)
 		buf_printf(ret, "\n%zu more: see kedge status\n", n->n_firing - n->firing.n);
 	for (size_t i = 0; i < n->resolved.n; i++)
-		if (!n->resolved.v[i].is_folded)
+		if (!n->resolved.v[i].cause)
 			print_alert("resolved", &n->resolved.v[i], ret);
 }
 
@@ -303,6 +299,13 @@ static void pack_alerts(struct pack *p, const char *key, const struct notice_ale
 		pack_time(p, "since", a->since);
 		pack_kv_str(p, "vm", a->vm[0] ? a->vm : NULL);
 		pack_kv_str(p, "console", a->console[0] ? a->console : NULL);
+		if (a->cause) {
+			pack_key(p, "caused_by");
+			pack_map(p);
+			pack_kv_str(p, "code", a->cause);
+			pack_kv_str(p, "object", a->cause_object);
+			pack_end(p);
+		}
 		pack_end(p);
 	}
 	pack_end(p);

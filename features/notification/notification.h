@@ -20,8 +20,8 @@ struct notice_alert {
 	usec_t since;
 	const char *kind;        /* of the object, or NULL */
 	char vm[NAME_BYTES_MAX]; /* that it affects, or "" */
-	bool is_folded;          /* it follows from an earlier one, and the text only counts it */
-	bool is_symptom;         /* it is folded, but the text has a line for it */
+	const char *cause;       /* the code of the earlier one from which it follows, or NULL */
+	char cause_object[NAME_BYTES_MAX];
 	char console[SAMPLE_CONSOLE_BYTES];
 };
 
@@ -60,7 +60,8 @@ struct notice {
 	const char *web; /* the address of the web UI */
 	usec_t time;
 	struct notice_alerts firing, resolved;
-	size_t n_firing; /* including those that are not listed */
+	size_t n_firing;       /* including those that are not listed */
+	size_t n_consequences; /* among those */
 	size_t n_silenced;
 	const struct notice_incident *incident; /* for NOTICE_INCIDENT, which may also carry the alerts */
 	const char *headline, *summary;         /* for NOTICE_SUMMARY */

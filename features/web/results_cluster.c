@@ -176,8 +176,14 @@ static const struct result_key silence[] = {
 	{"until", "time", NULL},
 	{"by", "string", NULL},
 	{"reason", "string", NULL},
-	{"node?", "string", "if it follows from the maintenance of a node"},
+	{"node?", "string", "if it follows from the silence of that node or device"},
 	{"window?", "string", "if it follows from a maintenance window"},
+	{0},
+};
+
+static const struct result_key cause[] = {
+	{"code", "string", NULL},
+	{"object", "string", NULL},
 	{0},
 };
 
@@ -189,6 +195,7 @@ static const struct result_key alert[] = {
 	{"since", "time|null", NULL},
 	{"remedy", "string|null", NULL},
 	{"silence?", "Silence", NULL},
+	{"caused_by?", "Cause", "the alert from which this one follows"},
 	{"symptom_of?", "string", "the code of the alert that reports the same fault of this object"},
 	{0},
 };
@@ -306,6 +313,7 @@ const struct result results_cluster[] = {
 	{"DrainBlocker", .keys = drain_blocker},
 	{"NodeDetails", node_details, .methods = "node.show"},
 	{"Silence", .keys = silence},
+	{"Cause", .keys = cause},
 	{"Alert", .keys = alert},
 	{"PowerOperation", .keys = power_operation},
 	{"ClusterStatus", cluster_status, .methods = "status"},

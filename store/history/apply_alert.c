@@ -31,27 +31,30 @@ static void insert(struct store *s, const struct command_alert *c)
 			  c->key);
 }
 
-/* False: no active alert has a lower severity. It keeps its start, so a notification's delay does not begin again. */
-static bool escalate(struct store *s, const struct command_alert *c)
+/* False: no active alert has another severity, or its severity may not fall yet. The alert keeps its start, so
+ * a notification's delay does not begin again. */
+static bool change_severity(struct store *s, const struct command_alert *c)
 {
-	sqlite3_stmt *st = sql_query(&s->q, "SELECT 1 FROM alerts WHERE key=? AND severity<?", "su", c->key,
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT severity FROM alerts WHERE key=? AND severity<>?", "su", c->key,
 				     (uint64_t)c->severity);
-	bool found = false;
+	bool found = false, is_lower = false;
 
-	while (sql_row(&s->q, st))
+	while (sql_row(&s->q, st)) {
 		found = true;
-	if (!found)
+		is_lower = c->severity < sql_u64(st, 0);
+	}
+	if (!found || (is_lower && s->level < FEATURE_CURRENT_ALERTS))
 		return false;
 	sql_write(&s->q, "UPDATE alerts SET severity=?, text=? WHERE key=?", "uss", (uint64_t)c->severity, c->text,
 		  c->key);
-	store_event_add(s, "alert", c->object, "now critical: %s", c->text);
+	store_event_add(s, "alert", c->object, "now %s: %s", is_lower ? "a warning" : "critical", c->text);
 	store_event_assign_to_alert(s, c->key);
 	return true;
 }
 
 void store_apply_alert(struct store *s, const struct command_alert *c, struct store_result *r)
 {
-	if (!c->over && s->level >= FEATURE_ESCALATION && escalate(s, c))
+	if (!c->over && s->level >= FEATURE_ESCALATION && change_severity(s, c))
 		return;
 	if (store_has_alert(s, c->key) != c->over) {
 		store_refuse(r, PROTO_E_CONFLICT, "the alert is %s", c->over ? "already resolved" : "already active");

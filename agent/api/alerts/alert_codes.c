@@ -262,9 +262,10 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.object_kind = "vm",
 	},
 	[ALERT_DEVICE_UNAVAILABLE] = {
-		.code = "device-unavailable", .severity = ALERT_WARNING,
-		.cause = "A VM's [passthrough device](../guides/devices.md#passthrough) is missing or unusable on a "
-			 "node that it is mapped on, so the VM cannot start there. Critical if the VM is on that node.",
+		.code = "device-unavailable", .severity = ALERT_CRITICAL,
+		.cause = "A VM's [passthrough device](../guides/devices.md#passthrough) is missing or unusable on the "
+			 "VM's node or, if the VM has none, on all nodes that the device lists. The severity is warning "
+			 "if the VM is stopped. A spare node without the device affects only the failover verdict.",
 		.remedy = "plug it in, or correct its mapping; `kedge device show NAME` lists all nodes",
 		.resolved = "is available again",
 	},

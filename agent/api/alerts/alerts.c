@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader compares what is wrong with the alerts that the state has: what is new and lasts becomes one, with an
- * event, and what is over ends with another. So whoever leads next repeats nothing. */
+ * event, and what is over ends with another. So whoever leads next repeats nothing.
+ *
+ * The recorded severity follows the condition. The recorded text is that of the last such event, and readers take the
+ * present one from troubles_refresh(), so a text that keeps changing costs no entry in the log. */
 #include "agent/api/requests/methods.h"
 #include "agent/api/alerts/troubles.h"
+#include "base/features.h"
 #include "base/shorten.h"
+#include "store/history/interruptions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,11 +16,14 @@
 
 #define LOOK_EVERY   (500 * USEC_PER_MS)
 #define LASTS        (5 * USEC_PER_SEC)
+#define CALM_MIN     (30 * USEC_PER_SEC)
+#define CALM_MAX     (1800 * USEC_PER_SEC)
 #define TOLD_AT_ONCE 16 /* in one entry */
 
-/* Seen, and not told yet; or told, and not seen any more. */
+/* Seen, and not told yet; or told, and not seen any more, or seen with another severity. */
 struct difference {
 	char key[ALERT_KEY_BYTES_MAX];
+	bool is_lower; /* it is seen with a lower severity */
 	usec_t since;
 	bool seen; /* in this look */
 };
@@ -46,15 +54,15 @@ struct alerts *alerts_free(struct alerts *a)
 }
 
 /* How long has @key differed? */
-static usec_t changed_for(struct alerts *a, const char *key, usec_t now)
+static usec_t changed_for(struct alerts *a, const char *key, bool is_lower, usec_t now)
 {
 	for (size_t i = 0; i < a->n; i++)
-		if (strcmp(a->v[i].key, key) == 0) {
+		if (a->v[i].is_lower == is_lower && strcmp(a->v[i].key, key) == 0) {
 			a->v[i].seen = true;
 			return now - a->v[i].since;
 		}
 	a->v = xrealloc(a->v, (a->n + 1) * sizeof *a->v);
-	a->v[a->n] = (struct difference){.since = now, .seen = true};
+	a->v[a->n] = (struct difference){.is_lower = is_lower, .since = now, .seen = true};
 	memcpy(a->v[a->n++].key, key, ALERT_KEY_BYTES_MAX);
 	return 0;
 }
@@ -156,12 +164,26 @@ static void end(struct api *api, const struct store_alert *known, struct command
 	add(&c, head, bodies);
 }
 
-/* The severity of a recorded alert only rises, so a value near a threshold causes one message. */
-static void escalate(struct alerts *a, const struct store_alert *known, const struct trouble *t, usec_t now,
-		     struct command_head *head, struct buf *bodies)
+/* Returns how long the severity of @known must stay lower before that is recorded: a quarter of the alert's age. A
+ * value that swings around a threshold therefore causes a few messages, and then none. */
+static usec_t calm_needed(const struct store_alert *known)
 {
-	if ((uint32_t)t->severity > known->severity && !t->is_expected &&
-	    (changed_for(a, t->key, now) >= LASTS || t->at_once))
+	usec_t calm = time_between(known->since, clock_cluster()) / 4;
+
+	return calm < CALM_MIN ? CALM_MIN : calm > CALM_MAX ? CALM_MAX : calm;
+}
+
+static void follow_severity(struct alerts *a, const struct store_alert *known, const struct trouble *t, usec_t now,
+			    struct command_head *head, struct buf *bodies)
+{
+	bool is_lower = (uint32_t)t->severity < known->severity;
+	usec_t lasted;
+
+	if ((uint32_t)t->severity == known->severity || t->is_expected ||
+	    (is_lower && store_level(a->api->store) < FEATURE_CURRENT_ALERTS))
+		return;
+	lasted = changed_for(a, t->key, is_lower, now);
+	if (is_lower ? lasted >= calm_needed(known) : lasted >= LASTS || t->at_once)
 		begin(t, head, bodies);
 }
 
@@ -181,14 +203,15 @@ static void compare(struct alerts *a, usec_t now, struct command_head *head, str
 
 	for (size_t i = 0; i < n && head->bodies < TOLD_AT_ONCE; i++)
 		if (!v[i].is_expected && !is_known(known, n_known, v[i].key) &&
-		    (changed_for(a, v[i].key, now) >= LASTS || v[i].at_once) && !find(v, i, v[i].key))
+		    (changed_for(a, v[i].key, false, now) >= LASTS || v[i].at_once) && !find(v, i, v[i].key))
 			begin(&v[i], head, bodies);
 	for (size_t i = 0; i < n_known && head->bodies < TOLD_AT_ONCE; i++) {
 		const struct trouble *t = find(v, n, known[i].key);
 
 		if (t)
-			escalate(a, &known[i], t, now, head, bodies);
-		else if (changed_for(a, known[i].key, now) >= LASTS || is_offline(alert_code_of_key(known[i].key)))
+			follow_severity(a, &known[i], t, now, head, bodies);
+		else if (changed_for(a, known[i].key, false, now) >= LASTS ||
+			 is_offline(alert_code_of_key(known[i].key)))
 			end(a->api, &known[i], head, bodies);
 	}
 	forget_unseen(a);
@@ -204,6 +227,8 @@ void alerts_step(struct alerts *a)
 	/* A leader that shuts down may be gone before the next regular look. */
 	bool is_due = now >= a->next_look || a->was_draining != node_is_draining(a->api->node);
 
+	if (!node_leads(a->api->node))
+		a->n = 0; /* the time under another leader is not observed */
 	if (a->telling || !is_due || !node_leads(a->api->node))
 		return;
 	a->was_draining = node_is_draining(a->api->node);

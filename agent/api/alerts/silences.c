@@ -4,6 +4,7 @@
 
 #include "agent/api/feature.h"
 #include "agent/api/requests/scope.h"
+#include "agent/api/vms/passthrough.h"
 
 #include <string.h>
 
@@ -24,8 +25,13 @@ bool alert_follows_from(struct api *api, const struct store_alert *alert, node_i
 	const struct store_volume *disks = NULL;
 	const struct store_vm *vm = NULL;
 	struct store_volume volume;
+	struct store_node row;
 	size_t n = 0;
 
+	if (code == &core_alerts[ALERT_CA_ROTATION_INCOMPLETE])
+		return method_find_node(api, alert->object) == node;
+	if (!store_node(api->store, node, &row) || strcmp(row.role, "witness") == 0)
+		return false;
 	if (code == &core_alerts[ALERT_VOLUME_DEGRADED])
 		return store_volume(api->store, alert->object, &volume) && lacks_only(&volume, node);
 	if (code == &core_alerts[ALERT_VM_NO_FAILOVER] || (code && strcmp(code->code, "snapshots-degraded") == 0))
@@ -47,11 +53,40 @@ node_id_t alert_absent_node(struct api *api, const struct store_alert *alert)
 		       : 0;
 }
 
+/* Returns the node whose replicas are out of service according to @alert, or 0. */
+static node_id_t failed_node(struct api *api, const struct store_alert *alert)
+{
+	static const int codes[] = {ALERT_NODE_DOWN,        ALERT_NODE_SHUT_DOWN, ALERT_NODE_OUTDATED,
+				    ALERT_NODE_QUARANTINED, ALERT_AGENT_CRASHING, ALERT_DISK_UNRESPONSIVE};
+	const struct alert_type *code = alert_code_of_key(alert->key);
+
+	for (size_t i = 0; i < ARRAY_LEN(codes); i++)
+		if (code == &core_alerts[codes[i]])
+			return method_find_node(api, alert->object);
+	return 0;
+}
+
+static bool explains(struct api *api, const struct store_alert *cause, const struct store_alert *alert)
+{
+	node_id_t node = failed_node(api, cause);
+
+	if (node)
+		return alert_follows_from(api, alert, node);
+	return alert_code_of_key(cause->key) == &core_alerts[ALERT_DEVICE_UNAVAILABLE] &&
+	       cause->severity == ALERT_CRITICAL &&
+	       alert_code_of_key(alert->key) == &core_alerts[ALERT_VM_NOT_RUNNING] &&
+	       passthrough_belongs_to(api, cause->object, alert->object);
+}
+
 const struct store_alert *alert_find_cause(struct api *api, const struct store_alert *alert,
 					   const struct store_alert *all, size_t n)
 {
 	const struct store_alert *cause = NULL;
 
+	/* The alerts of a project's objects can be hundreds, and none of them is a cause. */
+	for (size_t i = 0; i < n; i++)
+		if (!strchr(all[i].key, ALERT_PROJECT_MARK) && explains(api, &all[i], alert))
+			return &all[i];
 	FEATURES_WITH (find_cause)
 		cause = cause ? cause : (*f)->find_cause(api, alert, all, n);
 	return cause;
@@ -97,8 +132,8 @@ void silences_derive(struct silences *all, const struct store_alert *alert, stru
 	store_silences_add(all, &like);
 }
 
-/* Adds a silence for each of the @n @alerts that is a symptom of a silenced one. */
-static void cover_symptoms(struct api *api, const struct store_alert *alerts, size_t n, struct silences *all)
+/* Adds a silence for each of the @n @alerts that is a consequence of a silenced one. */
+static void cover_consequences(struct api *api, const struct store_alert *alerts, size_t n, struct silences *all)
 {
 	for (size_t i = 0; i < n && all->n > 0; i++) {
 		const struct store_alert *cause = alert_find_cause(api, &alerts[i], alerts, n);
@@ -117,20 +152,10 @@ struct silences silences_in_effect(struct api *api, const struct store_alert *al
 {
 	struct silences all = store_silences(api->store, clock_cluster());
 
-	for (size_t i = 0, n_stored = all.n; i < n_stored; i++) {
-		const struct store_alert *recorded = find_recorded(alerts, n, all.v[i].key);
-		struct silence cause = all.v[i];
-		node_id_t node;
-
-		if (has_outlived_outage(&cause, recorded, all.now))
+	for (size_t i = 0; i < all.n; i++)
+		if (has_outlived_outage(&all.v[i], find_recorded(alerts, n, all.v[i].key), all.now))
 			all.v[i].until = 0;
-		node = recorded && all.v[i].until > all.now ? alert_absent_node(api, recorded) : 0;
-		memcpy(cause.node, cause.object, sizeof cause.node);
-		for (size_t k = 0; k < n && node; k++)
-			if (alert_follows_from(api, &alerts[k], node))
-				silences_derive(&all, &alerts[k], cause);
-	}
-	cover_symptoms(api, alerts, n, &all);
+	cover_consequences(api, alerts, n, &all);
 	FEATURES_WITH (withhold)
 		(*f)->withhold(api, alerts, n, &all);
 	return all;

@@ -11,8 +11,9 @@ bool alert_follows_from(struct api *api, const struct store_alert *alert, node_i
 /* The node that @alert reports as absent, or 0. */
 node_id_t alert_absent_node(struct api *api, const struct store_alert *alert);
 
-/* Returns the one of the @n alerts in @all of which @alert is only a symptom, or NULL. A symptom stays an alert with
- * its own code for programs. People see it as a line of its cause, whose silence also covers it. */
+/* Returns the one of the @n alerts in @all of which @alert is only a consequence, or NULL. The result is at least as
+ * severe, and no consequence itself. A consequence stays an alert with its own code for programs. People see it as a
+ * line below its cause, whose silence also covers it. Nothing of this is stored, so it ends with the cause. */
 const struct store_alert *alert_find_cause(struct api *api, const struct store_alert *alert,
 					   const struct store_alert *all, size_t n);
 

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Adds alerts to a list, each with its key and the project that owns it. */
+ * Keeps a list of alerts, each with its key and the project that owns it. */
 #include "agent/api/alerts/troubles.h"
 
 #include "agent/api/requests/scope.h"
 #include "base/shorten.h"
+#include "store/vms/drill.h"
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* An alert that was recorded under its name alone keeps that key, so that an upgrade does not announce it again.
@@ -61,4 +63,30 @@ struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *cod
 	if (code->object_kind)
 		find_owner(l, t);
 	return t;
+}
+
+void trouble_drop_drills(struct trouble_list *l)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < l->n; i++)
+		if (!l->v[i].object_kind || !store_is_drill(l->api->store, l->v[i].object_kind, l->v[i].object))
+			l->v[kept++] = l->v[i];
+	l->n = kept;
+}
+
+void troubles_refresh(struct api *api, struct store_alert *alerts, size_t n)
+{
+	struct trouble *v = NULL;
+	size_t found = n > 0 ? troubles_find(api, true, &v) : 0;
+
+	for (struct store_alert *a = alerts; a < alerts + n; a++) {
+		const struct trouble *t = v;
+
+		while (t < v + found && strcmp(t->key, a->key) != 0)
+			t++;
+		if (t < v + found && !t->begins)
+			text_shorten(a->text, sizeof a->text, t->text);
+	}
+	free(v);
 }

@@ -483,6 +483,8 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 		level_alerts_find_obstacles(&l);
 	else if (!api->vitals.is_removed) /* its copy of the state is obsolete */
 		find_all(&l);
+	if (!awaits_level)
+		trouble_drop_drills(&l);
 	*ret = l.v;
 	return l.n;
 }
@@ -505,7 +507,14 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 	pack_kv_str(p, "text", t->text);
 	pack_kv_str(p, "since", since[0] ? since : NULL);
 	pack_kv_str(p, "remedy", t->remedy[0] ? t->remedy : NULL);
-	if (cause)
+	if (cause) {
+		pack_key(p, "caused_by");
+		pack_map(p);
+		pack_kv_str(p, "code", alert_code_of_key(cause->key)->code);
+		pack_kv_str(p, "object", cause->object);
+		pack_end(p);
+	}
+	if (cause && strcmp(t->object, cause->object) == 0 && !t->object_kind)
 		pack_kv_str(p, "symptom_of", alert_code_of_key(cause->key)->code);
 	if (silence) {
 		pack_key(p, "silence");

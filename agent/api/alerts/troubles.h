@@ -42,6 +42,12 @@ struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *cod
 /* An alert belongs to the object that has its name now. Call this for one that can outlive its object. */
 void trouble_set_owner(const struct trouble_list *l, struct trouble *t, uint64_t id, const char *project);
 
+/* Removes the alerts about a drill's temporary objects. The result of the drill reports what went wrong. */
+void trouble_drop_drills(struct trouble_list *l);
+
+/* Gives each of the @n recorded @alerts the text that its condition has now. One that has just ended keeps its text. */
+void troubles_refresh(struct api *api, struct store_alert *alerts, size_t n);
+
 /* In a fixed order; the caller free()s @ret. */
 size_t troubles_find(struct api *api, bool quorum, struct trouble **ret);
 

@@ -4,6 +4,7 @@
 #include "agent/api/vms/passthrough.h"
 
 #include "agent/api/apply/apply.h"
+#include "agent/api/cluster/members.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/alerts/troubles.h"
 
@@ -92,26 +93,49 @@ void method_node_devices(struct api *api, struct request *r)
 	devices_list(api->devices, r);
 }
 
-/* The node that runs the VM is the one to name, if it is affected. */
+bool passthrough_belongs_to(struct api *api, const char *device, const char *vm)
+{
+	const struct store_device *d = find_device(api, device);
+
+	return d && strcmp(d->vm, vm) == 0;
+}
+
+/* Returns the first of @nodes if all of them report that they lack @d, and otherwise 0. The last report of a node that
+ * is down says nothing about the present. */
+static node_id_t lacking_on_all(struct api *api, const struct store_device *d, node_set_t nodes,
+				char ret_problem[REASON_BYTES_MAX])
+{
+	node_id_t first = 0;
+
+	for (node_id_t node = NODES_MAX; node >= 1; node--) {
+		if (!(nodes & node_set_of(node)))
+			continue;
+		if (node_has_device(api->node, node, d->name, ret_problem) || !ret_problem[0] ||
+		    method_node_is_down(api, node))
+			return 0;
+		first = node;
+	}
+	return first;
+}
+
+/* A placed VM needs the device on its node, and any other VM on one of the listed nodes. The remaining nodes are
+ * spares, which concern only the failover verdict. */
 static void find_of_device(struct trouble_list *l, const struct store_device *d)
 {
 	const struct store_vm *vm = node_find_vm(l->api->node, d->vm);
-	char problem[REASON_BYTES_MAX], first[REASON_BYTES_MAX] = "";
-	struct store_node named = {0};
+	node_set_t needed = !vm ? 0 : vm->owner ? d->nodes & node_set_of(vm->owner) : d->nodes;
+	char problem[REASON_BYTES_MAX];
+	node_id_t first = lacking_on_all(l->api, d, needed, problem);
+	struct store_node named;
 	struct trouble *t;
 
-	for (node_id_t node = 1; vm && node <= NODES_MAX; node++) {
-		if (!(d->nodes & 1ULL << (node - 1)) || node_has_device(l->api->node, node, d->name, problem))
-			continue;
-		if (problem[0] && (!first[0] || node == vm->owner) && store_node(l->api->store, node, &named))
-			memcpy(first, problem, sizeof first);
-	}
-	if (!vm || !first[0])
+	if (!vm || !first || !store_node(l->api->store, first, &named))
 		return;
 	t = trouble_add(l, &core_alerts[ALERT_DEVICE_UNAVAILABLE], d->name,
-			"device %s of vm %s is not available on node %s: %s", d->name, d->vm, named.name, first);
-	if (named.node == vm->owner)
-		t->severity = ALERT_CRITICAL;
+			"device %s of vm %s is not available on %snode %s: %s", d->name, d->vm,
+			needed == node_set_of(first) ? "" : "any of its nodes; on ", named.name, problem);
+	if (!vm->spec.run)
+		t->severity = ALERT_WARNING;
 }
 
 void passthrough_find_alerts(struct trouble_list *l)

@@ -13,6 +13,8 @@ int passthrough_check(struct api *api, const char *vm, const struct vm_spec *spe
 
 void method_node_devices(struct api *api, struct request *r);
 
+bool passthrough_belongs_to(struct api *api, const char *device, const char *vm);
+
 void passthrough_find_alerts(struct trouble_list *l);
 
 #endif

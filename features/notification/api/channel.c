@@ -126,11 +126,11 @@ static bool is_aftermath(const struct channel *c, const struct notice_alerts *fi
 	for (size_t k = 0; k < firing->n; k++) {
 		const struct notice_alert *a = &firing->v[k];
 
-		if (a->is_critical || a->is_folded || !has_key(&c->delivered, a->key))
+		if (a->is_critical || a->cause || !has_key(&c->delivered, a->key))
 			return false;
 		for (size_t i = 0; i < c->delivered.n; i++)
-			has_consequence |= c->delivered.v[i].is_folded && !c->delivered.v[i].is_symptom &&
-					   strcmp(c->delivered.v[i].key, a->key) == 0;
+			has_consequence |= c->delivered.v[i].cause && strcmp(c->delivered.v[i].key, a->key) == 0 &&
+					   strcmp(c->delivered.v[i].cause_object, a->object) != 0;
 	}
 	return has_consequence;
 }

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Selects the alerts that a receiver should know of, so that one cause makes one message.
  *
- * An alert is due when it has lasted for the receiver's delay. The warnings that follow from a node's absence are due
- * with that node's alert, and the symptoms of a fault with their cause. For people, they do not count in the digest, so
- * those that come later cause no further message. And an alert that an incident explains waits for that incident's
- * message, which then carries it. */
+ * An alert is due when it has lasted for the receiver's delay, and its consequences are due with it. For people, they
+ * do not count in the digest, so those that come later cause no further message. Neither does a changed text. And an
+ * alert that an incident explains waits for that incident's message, which then carries it. */
 #include "features/notification/api/target.h"
 
 #include "features/guest_metrics/api/guest_metrics.h"
@@ -27,16 +26,9 @@ struct overview overview_open(struct api *api)
 	s.n_alerts = store_alerts(api->store, s.alerts, ALERTS_MAX);
 	s.silences = silences_in_effect(api, s.alerts, s.n_alerts);
 	s.causes = xcalloc(s.n_alerts + 1, sizeof(const struct store_alert *));
-	for (const struct store_alert *a = s.alerts; a < s.alerts + s.n_alerts; a++) {
-		node_id_t node = alert_absent_node(api, a);
-
-		for (size_t i = 0; i < s.n_alerts && node; i++)
-			if (!s.causes[i] && alert_follows_from(api, &s.alerts[i], node))
-				s.causes[i] = a;
-	}
+	troubles_refresh(api, s.alerts, s.n_alerts);
 	for (size_t i = 0; i < s.n_alerts; i++)
-		if (!s.causes[i])
-			s.causes[i] = alert_find_cause(api, &s.alerts[i], s.alerts, s.n_alerts);
+		s.causes[i] = alert_find_cause(api, &s.alerts[i], s.alerts, s.n_alerts);
 	return s;
 }
 
@@ -185,10 +177,11 @@ static void describe_object(struct api *api, struct notice_alert *a)
 		memcpy(a->console, sample->console, sizeof a->console);
 }
 
-static void include(struct selection *x, const struct store_alert *a, bool is_folded)
+/* @cause is the alert below which @a is listed, or NULL. */
+static void include(struct selection *x, const struct store_alert *a, const struct store_alert *cause)
 {
 	const struct silence *silence = store_silence_of(&x->overview->silences, a->key, a->severity);
-	uint64_t digest = is_folded ? 0 : channel_digest_of(&x->target->spec, a);
+	uint64_t digest = cause && x->is_for_people ? 0 : channel_digest_of(&x->target->spec, a);
 	const struct interruption *i;
 	struct notice_alert *listed;
 
@@ -202,12 +195,18 @@ static void include(struct selection *x, const struct store_alert *a, bool is_fo
 				  x->overview->silences.now < i->recorded + INCIDENT_WAIT;
 	x->due.digest += digest;
 	listed = channel_add_alert(&x->due.notice, a);
-	if (listed) {
-		listed->is_folded = is_folded;
-		listed->is_symptom =
-			is_folded && !alert_absent_node(x->overview->api, x->overview->causes[a - x->overview->alerts]);
+	x->due.notice.n_consequences += cause != NULL;
+	if (listed)
 		describe_object(x->overview->api, listed);
+	if (listed && cause) {
+		listed->cause = alert_code_of_key(cause->key)->code;
+		memcpy(listed->cause_object, cause->object, sizeof listed->cause_object);
 	}
+}
+
+static bool is_silenced(const struct overview *s, const struct store_alert *a)
+{
+	return store_silence_of(&s->silences, a->key, a->severity) != NULL;
 }
 
 static void include_all(struct selection *x, uint32_t severity, bool are_consequences)
@@ -222,10 +221,12 @@ static void include_all(struct selection *x, uint32_t severity, bool are_consequ
 
 		if (a->severity != severity || (s->causes[i] != NULL) != are_consequences || strcmp(a->key, own) == 0)
 			continue;
-		follows = s->causes[i] && is_due_itself(x, s->causes[i]);
+		/* A maintenance window can withhold a cause, but not an alert that began before the window. */
+		follows = s->causes[i] && is_due_itself(x, s->causes[i]) &&
+			  (is_silenced(s, a) || !is_silenced(s, s->causes[i]));
 		if (follows || is_due_itself(x, a))
-			include(x, a, follows && x->is_for_people);
-		else if (!store_silence_of(&s->silences, a->key, a->severity))
+			include(x, a, follows ? s->causes[i] : NULL);
+		else if (!is_silenced(s, a))
 			x->has_young = true;
 	}
 }

@@ -41,7 +41,7 @@ struct overview {
 	struct store_alert *alerts;
 	size_t n_alerts;
 	struct silences silences;
-	const struct store_alert **causes; /* for each alert: that of the absent node which explains it, or NULL */
+	const struct store_alert **causes; /* for each alert: alert_find_cause() */
 	bool has_recent;                   /* they are loaded on demand */
 	struct interruption *recent;
 	size_t n_recent;

@@ -35,6 +35,8 @@ SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
 JOB_REFUSALS = re.compile(r"which holds the snapshots, is down|is not in the point|"
                           r"backup(-clone)? of \S+ failed: the VM was deleted")
+RECORDED = re.compile(r'^kedge_alert\{code="(.*?)",severity="(.*?)",object="(.*?)"', re.M)
+ABSENCE_ALERTS = {"node-down", "node-shut-down"}
 ALERTS_OF_ONE_NODE = {"volume-degraded", "vm-no-failover", "snapshots-degraded"}
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
@@ -196,6 +198,7 @@ class Site:
 
     def settle(self):
         self.await_none(self.unsettled, "the site settles")
+        self.await_none(self.outdated_alerts, "all alerts are current", 2 * SETTLE_S)
         self.c.witness.check()
         assert not self.c.grave_faults(), self.c.grave_faults()
 
@@ -246,7 +249,7 @@ class Site:
                        for e in events if re.fullmatch(r"all \d replicas are in sync", e["text"]))
 
     def reports_absence(self, alert):
-        if alert["code"] in ("node-down", "node-shut-down", "ca-rotation-incomplete"):
+        if alert["code"] in {*ABSENCE_ALERTS, "ca-rotation-incomplete"}:
             return alert["object"] in {f"n{i}" for i in self.absent}
         return alert["code"] in ALERTS_OF_ONE_NODE and len(self.present) == 1 and alert["severity"] == "warning"
 
@@ -283,6 +286,23 @@ class Site:
         yield from (f"volume {volume}" for volume in self.rows("volume") if not self.is_at_rest(volume))
         if not self.absent and self.c.kedge(self.first, "cert", "ls")["ca"]["rotation"] not in (None, "complete"):
             yield "the CA is being rotated"
+
+    def outdated_alerts(self):
+        """Of a settled site. Receivers and metrics get the recorded alerts, with the texts of the status."""
+        status, absent = self.c.status(self.first), {f"n{i}" for i in self.absent}
+        recorded = set(RECORDED.findall(self.c.command(self.first, "metrics").stdout))
+        shown = {(alert["code"], alert["severity"], alert["object"]) for alert in status["alerts"]}
+        yield from (f"alert {alert} is only recorded" for alert in recorded - shown)
+        yield from (f"alert {alert} is not recorded" for alert in shown - recorded)
+        for alert in status["alerts"]:
+            if alert["code"] == "volume-unverified":  # it reports a past crash, which unsettled() has checked
+                continue
+            if not absent:
+                yield f"the site is whole, but {alert}"
+            if set(re.findall(r"\bn\d\b", alert["text"])) - absent:
+                yield f"{alert} names a node that is well"
+            if alert["code"] not in ABSENCE_ALERTS and alert.get("caused_by", {}).get("object") not in absent:
+                yield f"{alert} is not shown as a consequence of the absence"
 
     @contextlib.contextmanager
     def keeps_promise(self):

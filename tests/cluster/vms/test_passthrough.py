@@ -201,6 +201,7 @@ class Passthrough(harness.ClusterCase):
         self.addCleanup(self.stop, "till")
         self.wait_row("till", state="waiting", reason="no available node has its passthrough devices")
         self.wait_status("alerts", "device-unavailable.*on node n2: no USB device 0529:0001 with serial U2")
+        self.wait_status("alerts", "vm-not-running.*'caused_by': {'code': 'device-unavailable', 'object': 'dongle'}")
         self.wait_metric('device="dongle",node="n2",vm="till"} 0')
         c.wait_for(lambda: {"n2", "n3"} <= set(disks.in_sync(c, 1, "till.root")), 60, "its disk follows the mapping")
 
@@ -208,6 +209,7 @@ class Passthrough(harness.ClusterCase):
         pid = self.wait_opened("till", "n3", third)
         self.wait_row("till", state="running")
         self.wait_status("may_fail", "If node n3 fails, vm till stops: .* passthrough devices")
+        self.assertFalse(c.alerts_with("device-unavailable"), "n2 is only a spare")
         self.refused(self.vm("till", ""), "kedge vm stop till")
         self.assertIn("'dongle' prevents live migration", moves.request(c, 1, "till").stderr)
         self.wait_refusal("till.*passthrough devices", "node", "drain", "n3")

@@ -4,6 +4,7 @@
 import http.server
 import json
 import os
+import re
 import shutil
 import subprocess
 import threading
@@ -139,6 +140,38 @@ class Escalation(Case):
 
     def test_a_warning(self) -> None:
         self.escalate(False)
+
+    def test_it_follows_its_condition(self) -> None:
+        c, posts = self.c, self.receiver()
+
+        def sent() -> list[tuple[str, str]]:
+            return [(a["severity"], a["text"]) for post in posts for a in post["alerts"] if a["code"] == self.code]
+
+        def wait_sent(*severities: str) -> None:
+            c.wait_for(lambda: tuple(severity for severity, _ in sent()) == severities, 90, str(severities), poll=0.3)
+
+        self.leave_free(70)
+        wait_sent("critical")
+        c.wait_for(lambda: c.kedge(1, "notification", "show", "hook")["status"]["firing"], 30, "that is recorded")
+        applied = c.status(1)["applied"]
+        for mib in 200, 70, 220, 75:
+            self.leave_free(mib)
+            c.holds_for(lambda: len(sent()) == 1, 4, "a value that flaps causes no message")
+        self.assertEqual(c.status(1)["applied"], applied, "nor an entry in the log")
+        self.leave_free(200)
+        wait_sent("critical", "warning")
+        self.assertIn("now a warning: node n1", c.command(1, "events", "node/n1").stdout)
+
+        self.leave_free(150)
+        c.wait_for(lambda: re.search(r"\b1[45]\d\b", c.alerts_with(self.code)[0]["text"]), 30, "the text changes")
+        raise_alert(c, "other")
+        wait_sent("critical", "warning", "warning")
+        self.assertRegex(sent()[-1][1], r"\b1[45]\d\b")
+        self.leave_free(70)
+        wait_sent("critical", "warning", "warning", "critical")
+        self.leave_free(1000)
+        c.command(1, "notification", "rm", "other")
+        c.wait_for(lambda: posts[-1]["status"] == "resolved", 90, "both end")
 
     def test_a_silenced_warning(self) -> None:
         self.escalate(True)

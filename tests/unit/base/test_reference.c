@@ -52,7 +52,7 @@ static const struct subject {
 	 "`kedge status`, the web UI and messages show them with it, and its silence covers them. They keep their own "
 	 "codes\n"
 	 "in `kedge alert ls`, events, metrics and webhooks, and in `kedge status --json`, where they have "
-	 "`symptom_of`.\n\n"
+	 "`symptom_of`. A symptom is one kind of [consequence](monitoring.md#causes-and-consequences).\n\n"
 	 "| Alert | Its symptoms, if they are about the same disk |\n|---|---|\n"
 	 "| `disk-unresponsive` | The three alerts about a slow disk |\n"
 	 "| `disk-failing` | The same, `disk-unhealthy` and `disk-warning` |\n"
@@ -131,7 +131,8 @@ static void alerts_page_is_current(void **)
 		   "across releases, while the texts may change. `kedge status --check` exits with 0 (no alerts),\n"
 		   "1 (warning), 2 (critical) or 3 (no response).\n\n"
 		   "An alert that lasts 5 s is recorded in `kedge events` when it starts and when it clears;\n"
-		   "`since` is null until it is recorded. NAME below stands for the alert's `object`.\n\n"
+		   "`since` is null until it is recorded. NAME below stands for the alert's `object`.\n"
+		   "An alert that [follows from another](monitoring.md#causes-and-consequences) also has `caused_by`.\n\n"
 		   "Routine work raises no alert: a VM may take 60 s to start, and a new volume 60 s plus 1 s per\n"
 		   "10 MiB of its image to initialize and sync. For 60 s after a node joins, its startup is shown\n"
 		   "but not recorded.\n\n",

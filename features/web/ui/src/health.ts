@@ -75,7 +75,7 @@ export function volumeState(volume: Volume, status: Status): State {
 }
 
 export function clusterState(status: Status): State {
-  const faults = status.alerts.filter(alert => !alert.symptom_of);
+  const faults = status.alerts.filter(alert => !alert.caused_by);
   const critical = faults.filter(alert => alert.severity === 'critical').length;
   const down = status.nodes.filter(node => node.state === 'down');
   if (!status.quorum) return ['bad', 'No quorum'];
@@ -123,28 +123,17 @@ function alertView(alert: Alert, status: Status, hasLink: boolean, consequences:
     alert.code === 'vm-not-responding' && lastLines(alert.object),
     silenceNote(alert),
     remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink, silenceButton(alert, kind)),
-    consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, consequences[0]?.symptom_of ? 'symptom' : 'related warning')),
+    consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, consequences[0]?.symptom_of ? 'symptom' : 'consequence')),
       h('ul', {}, consequences.map(other => alertView(other, status, hasLink)))));
-}
-
-/** The one of `nodes` whose loss explains a warning, or the empty string. A critical alert always stands alone. */
-function causeOf({ code, object, severity }: Alert, nodes: string[], status: Status): string {
-  if (severity === 'critical' || nodes.length === 0 || !['volume-degraded', 'vm-no-failover'].includes(code)) return '';
-  const volumes = status.volumes.filter(volume => (code === 'volume-degraded' ? volume.name : volume.vm) === object);
-  return nodes.find(node => volumes.some(volume => volume.replicas.some(replica => replica.node === node))) ?? '';
 }
 
 /** Critical alerts come first, then those about nodes, which usually cause the rest. */
 export function alertList(alerts: Alert[], status: Status, hasLinks = true): Child {
   const rank = (a: Alert): number => (a.severity === 'critical' ? 0 : 2) + (a.code.startsWith('no') ? 0 : 1);
-  const lost = alerts.filter(({ code }) => code === 'node-down' || code === 'node-shut-down');
-  const faultOf = (symptom: Alert): Alert | undefined =>
-    alerts.find(({ code, object, symptom_of: other }) => code === symptom.symptom_of && object === symptom.object && !other);
-  const symptoms = alerts.filter(alert => alert.symptom_of && faultOf(alert));
-  const byCause = groupBy(alerts.filter(alert => !symptoms.includes(alert)), alert => causeOf(alert, lost.map(({ object }) => object), status));
-  const related = (alert: Alert): Alert[] | undefined => (lost.includes(alert) ? byCause.get(alert.object) : symptoms.filter(symptom => faultOf(symptom) === alert));
-  const groups = groupBy((byCause.get('') ?? []).sort((a, b) => rank(a) - rank(b)), alert => alert.code);
-  const view = (some: Alert[]): Child => some.map(alert => alertView(alert, status, hasLinks, related(alert)));
+  const causeOf = ({ caused_by: cause }: Alert): Alert | undefined =>
+    cause && alerts.find(other => other.code === cause.code && other.object === cause.object && !other.caused_by);
+  const groups = groupBy(alerts.filter(alert => !causeOf(alert)).sort((a, b) => rank(a) - rank(b)), alert => alert.code);
+  const view = (some: Alert[]): Child => some.map(alert => alertView(alert, status, hasLinks, alerts.filter(other => causeOf(other) === alert)));
   return alerts.length > 0 && h('ul.alerts', { 'aria-label': 'Alerts' }, [...groups].map(([code, group]) => {
     if (group.length < ALERTS_FOLDED) return view(group);
     return [view(group.slice(0, 1)), h('li.others', { key: code }, h('details', {},

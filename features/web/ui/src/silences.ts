@@ -15,7 +15,7 @@ function silence({ code, object, text }: Alert): void {
     title: 'Silence this alert', confirm: 'Silence', required: ['duration', 'reason'], initial: { duration: '1 day' },
     text: () => [h('p', {}, withCode(withLocalTimes(text))),
       h('p', {}, 'The alert stays visible. It is sent again if it outlasts the silence or becomes more severe. ',
-        'The silence of an outage ends with it, and that of a node covers its related warnings.')],
+        'The silence of an outage ends with it, and that of a node covers its consequences.')],
     fields: () => ({ duration: { type: 'string', enum: Object.keys(HOURS) }, reason: { type: 'string', description: 'shown with the alert' } }),
     submit: ({ duration, reason }) =>
       rpc('alert.silence', { alert: code, object, duration_sec: (HOURS[String(duration)] ?? 0) * 3600, reason: String(reason) }).then(invalidate),
@@ -38,6 +38,6 @@ export function silenceButton(alert: Alert, kind: string | undefined): Child {
 }
 
 export function silenceNote({ silence: terms }: Alert): Child {
-  const by = terms?.window ? ['the maintenance window ', link('maintenance-window', terms.window)] : [terms?.by, terms?.node && ` with node ${terms.node}`];
+  const by = terms?.window ? ['the maintenance window ', link('maintenance-window', terms.window)] : [terms?.by, terms?.node && ` with ${terms.node}`];
   return terms && h('p', {}, soft(`Silenced until ${moment(terms.until)} by `, by, `: ${terms.reason}`));
 }

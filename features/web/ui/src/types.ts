@@ -54,7 +54,7 @@ export interface Silence { code: string; object: string; until: string; by: stri
 
 export interface Alert {
   code: string; severity: 'warning' | 'critical'; object: string; text: string; since: string | null;
-  remedy: string | null; silence?: Silence; symptom_of?: string;
+  remedy: string | null; silence?: Silence; symptom_of?: string; caused_by?: { code: string; object: string };
 }
 
 export interface Power { operation: 'shutdown' | 'reboot'; is_update?: boolean; stays_off?: boolean; active: boolean; text: string }
