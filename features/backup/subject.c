@@ -111,21 +111,6 @@ struct backup_source subject_of_configuration(void)
 	return source_of(SUBJECT_CONFIGURATION, "configuration", "00000000000000000000000000000000");
 }
 
-bool subject_is_drill(struct store *store, const char *kind, const char *name)
-{
-	struct buf stored = {0};
-	struct unpack u = {0};
-	const struct msgpack_object *labels = NULL;
-	bool drill;
-
-	if (strncmp(name, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0)
-		labels = unpack_key(definition_open_spec(store, kind, name, &stored, &u), "labels");
-	drill = unpack_key(labels, BACKUP_DRILL_LABEL) || unpack_key(labels, DRILL_JOB_LABEL);
-	unpack_free(&u);
-	buf_free(&stored);
-	return drill;
-}
-
 static bool has_own_backups(enum volume_condition condition)
 {
 	switch (condition) {

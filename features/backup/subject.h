@@ -47,9 +47,6 @@ struct backup_source subject_of_configuration(void);
 /* [loop] Returns the subject name and ID of the volume @v. The cluster and the target stay empty. */
 struct backup_source subject_of_volume(struct store *store, const struct store_volume *v);
 
-/* [loop] Returns whether the object @name of @kind is a temporary one that a drill has created. */
-bool subject_is_drill(struct store *store, const char *kind, const char *name);
-
 /* [loop] Returns whether the volume @v is backed up on its own: it is not a VM's disk, and is not about to be
  * erased. */
 bool subject_is_volume(struct store *store, const struct store_volume *v);

@@ -11,6 +11,7 @@
 #include "features/encryption/api/encryption.h"
 #include "features/policy/api/policies.h"
 #include "store/vms/condition.h"
+#include "store/vms/drill.h"
 
 #define HOUR (3600 * USEC_PER_SEC)
 
@@ -136,7 +137,7 @@ static bool needs_backups(struct api *api, const struct store_vm *vm)
 
 	(void)node_guest_disks(api->node, vm, &n_disks);
 	return n_disks > 0 && condition != VM_IS_EXPORT && condition != VM_IS_DELETING &&
-	       compliance_judges(api, &vm_ops, vm->spec.name) && !subject_is_drill(api->store, "vm", vm->spec.name);
+	       compliance_judges(api, &vm_ops, vm->spec.name) && !store_is_drill(api->store, "vm", vm->spec.name);
 }
 
 /* Returns the number of VMs that need backups. */

@@ -15,6 +15,7 @@
 #include "store/backups/site_notes.h"
 #include "store/database/unreadable.h"
 #include "store/vms/condition.h"
+#include "store/vms/drill.h"
 
 #include <string.h>
 
@@ -67,7 +68,7 @@ static bool is_original(struct store *store, const struct store_vm *vm)
 	case VM_IS_ORDINARY:
 	case VM_IS_ISOLATED:
 	case VM_IS_RESTORING:
-		return !subject_is_drill(store, "vm", vm->spec.name);
+		return !store_is_drill(store, "vm", vm->spec.name);
 	case VM_IS_EXPORT:
 	case VM_IS_DELETING:
 	case VM_IS_ISOLATED_STANDBY:
@@ -145,7 +146,7 @@ static bool is_own_secret(struct store *store, const char *name)
 {
 	struct site_note note;
 
-	return !has_field(store, "secret", name, "vault") && !subject_is_drill(store, "secret", name) &&
+	return !has_field(store, "secret", name, "vault") && !store_is_drill(store, "secret", name) &&
 	       !(store_site_note(store, "secret", name, &note) && note.flags & NOTE_COPY);
 }
 

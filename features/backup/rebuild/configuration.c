@@ -8,6 +8,7 @@
 #include "store/backups/site_notes.h"
 #include "store/volumes/rewinds.h"
 #include "store/volumes/successor.h"
+#include "store/vms/drill.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -104,7 +105,7 @@ static void pack_kind(struct store *store, const char *kind, struct pack *p)
 
 	while (store_resource_names(store, kind, key.name, next, 1) > 0) {
 		key = resource_key(kind, next[0]);
-		if (subject_is_drill(store, kind, key.name))
+		if (store_is_drill(store, kind, key.name))
 			continue;
 		begin_object(store, &key, p);
 		pack_part(store, &key, RESOURCE_SPEC, p);
@@ -163,7 +164,7 @@ static void pack_vms(const struct backups *b, struct pack *p)
 
 	(void)site_plans_refresh(&plans, b->config.store);
 	for (size_t i = 0; i < n; i++)
-		if (!vms[i].is_export && !vms[i].deleting && !subject_is_drill(b->config.store, "vm", vms[i].spec.name))
+		if (!vms[i].is_export && !vms[i].deleting && !store_is_drill(b->config.store, "vm", vms[i].spec.name))
 			pack_vm(b, &vms[i],
 				site_plan_of(&plans, vms[i].spec.name) ||
 					selection_matches(b->config.store, &plans, vms[i].spec.name),
