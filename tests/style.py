@@ -94,7 +94,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "store/history/guest_state.h", "store/volumes/volume_tuning.h", "store/volumes/fetch.h",
     "store/cluster/unreliable.h", "agent/node/unreliable.h", "store/history/interruptions.h", "agent/node/interruptions.h",
     "store/backups/restore.h", "base/node_import.h",
-    "store/volumes/successor.h", "store/vms/condition.h", "agent/node/failures.h",
+    "store/volumes/successor.h", "store/vms/condition.h", "store/vms/drill.h", "agent/node/failures.h",
     "agent/node/evidence.h", "agent/node/risk.h", "agent/api/standby/promise.h", "base/blank_export.h", "net/lan/next_hop.h", "base/codec.h",
     "base/node_set.h", "proto/resource/inline_text.h", "agent/api/vms/networks.h", "agent/node/growth.h", "agent/scheduler/reserve.h",
     "store/volumes/declaration.h", "store/vms/failures.h", "store/vms/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]

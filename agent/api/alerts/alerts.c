@@ -6,7 +6,6 @@
  * present one from troubles_refresh(), so a text that keeps changing costs no entry in the log. */
 #include "agent/api/requests/methods.h"
 #include "agent/api/alerts/troubles.h"
-#include "base/features.h"
 #include "base/shorten.h"
 #include "store/history/interruptions.h"
 

@@ -132,7 +132,7 @@ static void alerts_page_is_current(void **)
 		   "1 (warning), 2 (critical) or 3 (no response).\n\n"
 		   "An alert that lasts 5 s is recorded in `kedge events` when it starts and when it clears;\n"
 		   "`since` is null until it is recorded. NAME below stands for the alert's `object`.\n"
-		   "An alert that [follows from another](monitoring.md#causes-and-consequences) also has `caused_by`.\n\n"
+		   "A [consequence](monitoring.md#causes-and-consequences) of another alert also has `caused_by`.\n\n"
 		   "Routine work raises no alert: a VM may take 60 s to start, and a new volume 60 s plus 1 s per\n"
 		   "10 MiB of its image to initialize and sync. For 60 s after a node joins, its startup is shown\n"
 		   "but not recorded.\n\n",
