@@ -30,7 +30,7 @@ bool alert_follows_from(struct api *api, const struct store_alert *alert, node_i
 
 	if (code == &core_alerts[ALERT_CA_ROTATION_INCOMPLETE])
 		return method_find_node(api, alert->object) == node;
-	if (!store_node(api->store, node, &row) || strcmp(row.role, "witness") == 0)
+	if (!store_node(api->store, node, &row) || store_node_is_witness(&row))
 		return false;
 	if (code == &core_alerts[ALERT_VOLUME_DEGRADED])
 		return store_volume(api->store, alert->object, &volume) && lacks_only(&volume, node);
