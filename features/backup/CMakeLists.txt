@@ -32,6 +32,7 @@ kedge_library(backup SOURCES
   needs.c
   opened_point.c
   operation.c
+  partial.c
   plan.c
   points.c
   probe.c

@@ -70,8 +70,8 @@ struct matching {
 	struct backup_plan *plan;
 	struct store *store;
 	const struct node *node;
-	bool needs_labels;
-	uint32_t narrow; /* the policies that cover what their VMs need, but not everything */
+	uint32_t selecting; /* the policies that select any VM, even a standby */
+	uint32_t narrow;    /* the policies that cover what their VMs need, but not everything */
 	struct needed needed[BACKUP_POLICIES_MAX];
 };
 
@@ -120,36 +120,45 @@ static void add_duties(struct backup_plan *plan, uint32_t policies, const char *
 			add_duty(plan, first, name, uuid, i);
 }
 
-/* Returns the policies that select @vm, whatever its role between sites. None selects the copy of a drill. */
-static uint32_t select_vm(struct matching *m, const struct store_vm *vm, bool has_disks)
+/* Returns the policies that select @vm. @ret_labelled has those whose match-labels fit it. */
+static uint32_t select_vm(const struct backup_plan *plan, struct store *store, const struct store_vm *vm,
+			  uint32_t *ret_labelled)
 {
 	bool may_be_drill = strncmp(vm->spec.name, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0;
-	struct backup_plan *plan = m->plan;
+	bool needs_labels = may_be_drill, is_unreadable;
 	const struct msgpack_object *labels;
 	struct buf spec = {0};
 	struct unpack u = {0};
 	uint32_t policies = 0;
-	bool is_unreadable = (m->needs_labels || may_be_drill) && store_spec(m->store, "vm", vm->spec.name, &spec) &&
-			     !store_unpack(&u, &spec);
 
+	*ret_labelled = 0;
+	for (size_t i = 0; i < plan->n_policies; i++)
+		needs_labels |= plan->policies[i].n_match_labels > 0;
+	is_unreadable = needs_labels && store_spec(store, "vm", vm->spec.name, &spec) && !store_unpack(&u, &spec);
 	labels = unpack_key(u.root, "labels");
 	for (size_t i = 0; i < plan->n_policies && !(may_be_drill && unpack_key(labels, BACKUP_DRILL_LABEL)); i++) {
-		plan->labels_match |= (uint32_t)(has_disks && has_labels(&plan->policies[i], labels)) << i;
+		*ret_labelled |= (uint32_t)has_labels(&plan->policies[i], labels) << i;
 		policies |= (uint32_t)selects(&plan->policies[i], vm->spec.name, labels) << i;
 	}
 	unpack_free(&u);
 	buf_free(&spec);
-	return is_unreadable ? 0 : policies;
+	return is_unreadable || vm->is_export ? 0 : policies;
+}
+
+uint32_t duties_selecting(const struct backup_plan *plan, struct store *store, const struct store_vm *vm)
+{
+	return select_vm(plan, store, vm, &(uint32_t){0});
 }
 
 /* Adds the duties and the needs of @vm, if it is active at this site. */
 static void match_vm(struct matching *m, const struct store_vm *vm)
 {
 	size_t n_disks;
-	uint32_t policies;
+	uint32_t labelled, policies = select_vm(m->plan, m->store, vm, &labelled);
 
 	(void)node_disks(m->node, vm, &n_disks);
-	policies = select_vm(m, vm, n_disks > 0);
+	m->plan->labels_match |= n_disks > 0 ? labelled : 0;
+	m->selecting |= policies;
 	if (!policies || store_site_role(m->store, vm->spec.name) != SITE_ACTIVE)
 		return;
 	if (n_disks > 0)
@@ -169,6 +178,22 @@ static bool volume_is_subject(struct store *store, const struct site_plans *site
 	if (subject_is_volume(store, v))
 		return store_site_role(store, member) == SITE_ACTIVE;
 	return !v->deleting && site_plan_of(sites, member) && store_site_role(store, member) == SITE_ACTIVE;
+}
+
+/* A policy whose last VM is gone continues, so that the configuration on its target records that too. */
+static void match_configuration(struct matching *m)
+{
+	const struct backup_source source = subject_of_configuration();
+	uint32_t policies = m->selecting;
+	struct store_repository row;
+
+	for (size_t i = 0; i < m->plan->n_policies; i++) {
+		const struct repository_key key = repository_key(m->plan->policies[i].target, source.key.uuid);
+
+		policies |= (uint32_t)(store_repository(m->store, &key, &row) && row.points > 0) << i;
+	}
+	add_duties(m->plan, duties_including(m->plan, "configuration") | (policies & duties_with_needs(m->plan)),
+		   source.vm, source.key.uuid);
 }
 
 static void match_volumes(struct matching *m)
@@ -215,18 +240,15 @@ static void match_all(struct backup_plan *plan, struct store *store, const struc
 {
 	const uint32_t complete = duties_including(plan, "volumes") & duties_including(plan, "images");
 	struct matching m = {plan, store, node, .narrow = duties_with_needs(plan) & ~complete};
-	const struct backup_source configuration = subject_of_configuration();
 	size_t n;
 	const struct store_vm *vms = node_vms(node, &n);
 
-	for (size_t i = 0; i < plan->n_policies; i++) {
-		m.needs_labels |= plan->policies[i].n_match_labels > 0;
+	for (size_t i = 0; i < plan->n_policies; i++)
 		m.needed[i] = (struct needed){.store = store, .node = node};
-	}
 	for (size_t i = 0; i < n; i++)
 		if (!vms[i].is_export)
 			match_vm(&m, &vms[i]);
-	add_duties(plan, duties_including(plan, "configuration"), configuration.vm, configuration.key.uuid);
+	match_configuration(&m);
 	if (duties_exceed_vms(plan)) {
 		match_volumes(&m);
 		match_files(&m);

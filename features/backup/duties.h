@@ -21,6 +21,9 @@ uint32_t duties_with_needs(const struct backup_plan *plan);
 /* Returns whether any policy covers more than VMs. */
 bool duties_exceed_vms(const struct backup_plan *plan);
 
+/* Returns a bit for each policy that selects @vm, even if that is a standby or has no disks. */
+uint32_t duties_selecting(const struct backup_plan *plan, struct store *store, const struct store_vm *vm);
+
 /* Returns whether a policy backs up the subject with the ID @uuid to a target outside the cluster. */
 bool duties_cover(const struct backup_plan *plan, const char *uuid);
 

@@ -105,6 +105,13 @@ void needed_add(struct needed *needed, const char *kind, const char *name)
 	add_references(needed, &key);
 }
 
+void needed_add_alone(struct needed *needed, const char *kind, const char *name)
+{
+	const struct resource_key key = resource_key(kind, name);
+
+	(void)insert(needed, &key);
+}
+
 bool needed_has(const struct needed *needed, const char *kind, const char *name)
 {
 	const struct resource_key key = resource_key(kind, name);

@@ -15,6 +15,8 @@ struct needed {
 
 /* Adds the object @name of @kind, and its dependencies. Does nothing for an empty name. */
 void needed_add(struct needed *needed, const char *kind, const char *name);
+/* Adds the object @name of @kind without its dependencies. A later needed_add() does not add them either. */
+void needed_add_alone(struct needed *needed, const char *kind, const char *name);
 /* Returns whether the set has the object @name of @kind. */
 bool needed_has(const struct needed *needed, const char *kind, const char *name);
 /* Returns whether the set has an image or a boot file with this @digest. */

@@ -6,6 +6,7 @@
 #include "features/second_site/deltas.h"
 #include "features/backup/keep.h"
 #include "features/backup/freezing.h"
+#include "features/backup/partial.h"
 #include "features/backup/skipped_mounts.h"
 
 #include <errno.h>
@@ -172,7 +173,7 @@ static int describe_diskless(struct task *t, struct capture *c, const struct sub
 	if (s->kind == SUBJECT_IMAGE)
 		pack_kv_str(&p, "digest", s->digest);
 	else
-		configuration_pack(t->backups, t->spec.source.key.target, &p);
+		partial_pack(t->backups, t->spec.source.key.target, &p);
 	pack_end(&p);
 	return 0;
 }

@@ -10,7 +10,7 @@
 #include "agent/api/alerts/troubles.h"
 #include "agent/api/requests/scope.h"
 #include "features/backup/backup.h"
-#include "features/backup/duties.h"
+#include "features/backup/partial.h"
 #include "features/backup/skipped.h"
 #include "store/backups/site_notes.h"
 #include "store/database/unreadable.h"
@@ -150,18 +150,37 @@ static bool is_own_secret(struct store *store, const char *name)
 	       !(store_site_note(store, "secret", name, &note) && note.flags & NOTE_COPY);
 }
 
+/* Adds the secrets of the partial configuration on @target to @ret. */
+static void add_saved_secrets(struct search *s, const char *target, struct needed *ret)
+{
+	struct needed saved = {.store = s->api->store, .node = s->api->node};
+
+	(void)partial_find(s->plan, target, &saved);
+	for (size_t i = 0; i < saved.n; i++)
+		if (strcmp(saved.keys[i].kind, "secret") == 0)
+			needed_add_alone(ret, "secret", saved.keys[i].name);
+	needed_free(&saved);
+}
+
+/* A recent point of the configuration does not count, because it may be partial. */
 static void find_secrets(struct search *s)
 {
 	const struct backup_source configuration = subject_of_configuration();
+	const char *uuid = configuration.key.uuid;
 	char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";
+	struct needed saved = {0};
 
 	if (s->oldest == USEC_INFINITY || duties_including(s->plan, "configuration"))
 		return;
+	for (size_t i = 0; i < s->plan->n_duties; i++)
+		if (strcmp(s->plan->duties[i].key.uuid, uuid) == 0)
+			add_saved_secrets(s, s->plan->duties[i].key.target, &saved);
 	while (store_resource_names(s->api->store, "secret", after, name, 1) > 0) {
 		memcpy(after, name[0], sizeof after);
-		if (is_own_secret(s->api->store, after))
-			add_item(s, resource_key("secret", after), configuration.key.uuid, s->oldest);
+		if (!needed_has(&saved, "secret", after) && is_own_secret(s->api->store, after))
+			add_item(s, resource_key("secret", after), nullptr, s->oldest);
 	}
+	needed_free(&saved);
 }
 
 /* Appends a struct item to @ret for all data without a policy. */

@@ -16,6 +16,7 @@
 #define PLAN_BYTES_MAX    (FRAME_BYTES_MAX - (64u << 10))
 
 #define NO_GUARDS "which VMs were isolated, protection that is newer than their points, "
+#define NO_OTHERS "what the VMs of this target's policies do not need (it may be on another target), "
 #define NO_NEWEST "later protection and isolation (the newest configuration is unreadable), "
 #define NOT_INCLUDED                                                                                         \
 	"the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in " \
@@ -416,6 +417,8 @@ static const char *not_included(const struct rebuild *r)
 {
 	if (!r->restores_guards)
 		return NO_GUARDS NOT_INCLUDED;
+	if (unpack_key(r->configuration.definition.root, "is_partial"))
+		return r->lacks_newest ? NO_OTHERS NO_NEWEST NOT_INCLUDED : NO_OTHERS NOT_INCLUDED;
 	return r->lacks_newest ? NO_NEWEST NOT_INCLUDED : NOT_INCLUDED;
 }
 

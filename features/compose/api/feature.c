@@ -5,7 +5,9 @@
 #include "agent/api/objects/readiness.h"
 #include "agent/api/requests/scope.h"
 #include "base/container_names.h"
+#include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
+#include "features/backup/partial.h"
 #include "features/backup/subject.h"
 
 #include <stdlib.h>
@@ -233,7 +235,7 @@ static void pack_protection(struct api *api, const struct stack_vms *stack, stru
 	usec_t backup = USEC_INFINITY, drill = USEC_INFINITY, point = 0, passed = 0;
 	char plan[NAME_BYTES_MAX] = "";
 	uint64_t reserved = 0;
-	bool is_planned = true;
+	bool is_planned = true, is_configured = true;
 
 	for (const struct stack_vm *m = stack->v; m < stack->v + stack->n; m++) {
 		size_t n;
@@ -245,6 +247,8 @@ static void pack_protection(struct api *api, const struct stack_vms *stack, stru
 		store_last_backup(api->store, m->vm->spec.uuid, &point, &passed);
 		backup = point < backup ? point : backup;
 		drill = passed < drill && (m->vm->spec.run || passed) ? passed : drill;
+		is_configured =
+			is_configured && !partial_omits(backups_plan(backup_state(api)->backups), api->store, m->vm);
 		is_planned = is_planned && store_site_plan_listing(api->store, "vms", m->vm->spec.name, plan);
 	}
 	point = 0;
@@ -252,7 +256,7 @@ static void pack_protection(struct api *api, const struct stack_vms *stack, stru
 	pack_kv_u64(p, "reserved_bytes", reserved);
 	pack_time(p, "last_backup", backup);
 	pack_time(p, "last_drill", drill);
-	pack_kv_bool(p, "has_configuration_backup", point > 0);
+	pack_kv_bool(p, "has_configuration_backup", point > 0 && is_configured);
 	pack_kv_str(p, "recovery_plan",
 		    is_planned && scope_shows(api, api->caller, SITE_PLAN_KIND, plan) ? plan : NULL);
 }

@@ -189,8 +189,8 @@ static void print_stack(const struct stack *s, const json_t *rows)
 	(void)printf("%-15s %s on each replica\n\n", "reserved", reserved_by(s->row, text));
 	print_services(rows);
 	if (!flag_of(s->row, "has_configuration_backup") && *text_of(s->row, "last_backup", text, sizeof text))
-		print_warning(
-			"its network and secrets are in no backup; add include: [configuration] to a backup policy");
+		print_warning("its network and secrets are in no backup; give its VMs a backup policy without include: "
+			      "[none]");
 }
 
 static void print_as_json(const struct stack *s, json_t *rows)

@@ -214,7 +214,7 @@ class WithGuests(test_backups.Backups):
         rotten = disks.volume(c, None, "till.a")["primary"]
         self.set_marker(rotten, b"rotten")
         self.run_kedge("snapshot", "create", "till", "early", "--target", "nas")
-        c.apply(1, "kind: backup-policy\nname: often\ntarget: nas\nvms: [till]\ninterval: 2s\n")
+        c.apply(1, "kind: backup-policy\nname: often\ntarget: nas\nvms: [till]\ninterval: 2s\ninclude: [none]\n")
         for fault in self.faults(rotten):
             owner, pid = self.hold_backup(timeline)
             fault(owner, pid)

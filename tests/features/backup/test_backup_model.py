@@ -131,7 +131,7 @@ class Model(test_sites.Sites):
         """What shows `ok` can be restored at the other site."""
         other = Vm(vm.name, self.b if vm.c is self.a else self.a)
         run(vm.c, "backup-target", "test", "nas")
-        vm.c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [%s]}" % vm.name)
+        vm.c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [%s], include: [none]}" % vm.name)
         vm.c.wait_for(lambda: " ok\n" in run(vm.c, "backup", "ls"), 60, "the backups are ok", poll=0.2)
         row, = [row for row in vm.c.kedge(1, "backup", "ls")["backups"] if row["scheduled"]]
         self.learn(vm)

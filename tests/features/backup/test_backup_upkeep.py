@@ -19,7 +19,8 @@ class Upkeep(test_backups.StoppedVms):
     slow = True
 
     def set_policy(self, vm, fields, target="nas"):
-        self.c.apply(1, "kind: backup-policy\nname: %s\ntarget: %s\nvms: [%s]\n%s" % (vm, target, vm, fields))
+        self.c.apply(1, "kind: backup-policy\nname: %s\ntarget: %s\nvms: [%s]\ninclude: [none]\n%s"
+                     % (vm, target, vm, fields))
 
     def end_policy(self, vm, target="nas"):
         self.c.command(1, "backup-policy", "rm", vm)
@@ -264,7 +265,7 @@ class SplitDisks(test_backups.StoppedVms):
         server.hook = show_only_to_its_writer
         self.assertRegex(self.refused("backup-target", "test", "apart"), "node n2: .*same storage")
         self.define("web")
-        c.apply(1, "{kind: backup-policy, name: web, target: apart, vms: [web]}")
+        c.apply(1, "{kind: backup-policy, name: web, target: apart, vms: [web], include: [none]}")
         self.addCleanup(c.command, None, "backup-policy", "rm", "web")
         c.wait_for(lambda: ("backup-target-failing", "apart") in alerts(c) and self.summary("web")["problem"], 60,
                    "the leader reports it")

@@ -238,7 +238,8 @@ class Directory(StoppedVms):
             self.assertIn(point["time"], self.run_kedge("restore", "db@" + at, "--as", "db-%d" % i))
         self.assertIn("has no point", self.refused("restore", "db@2001-01-01", "--as", "never"))
 
-        c.apply(1, "kind: backup-policy\nname: short\ntarget: nas\nvms: [db]\ninterval: 1d\nkeep: {last: 1}\n")
+        c.apply(1, "kind: backup-policy\nname: short\ntarget: nas\nvms: [db]\ninclude: [none]\n"
+                   "interval: 1d\nkeep: {last: 1}\n")
         c.wait_for(lambda: self.summary("db")["scheduled"], 30, "the policy applies")
         self.run_kedge("backup", "prune", "db", "--shorten")
         self.assertEqual(self.points("db"), [golden, last])
@@ -314,9 +315,10 @@ class Directory(StoppedVms):
         self.define("gold", "labels: {tier: gold}\n")
         self.define("tin", "labels: {tier: tin}\n")
         hour = time.gmtime().tm_hour
-        c.apply(1, "kind: backup-policy\nname: later\ntarget: nas\nvms: [tin]\ninterval: 1s\n"
+        c.apply(1, "kind: backup-policy\nname: later\ntarget: nas\ninclude: [none]\nvms: [tin]\ninterval: 1s\n"
                    "window: '%02d:00-%02d:00'\n" % ((hour + 3) % 24, (hour + 22) % 24))
-        policy = "kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\ninterval: 1s\nmax-age: %s\n"
+        policy = ("kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\ninclude: [none]\n"
+                  "interval: 1s\nmax-age: %s\n")
         c.apply(1, policy % "4s")
         c.wait_for(lambda: self.summary("gold")["points"] >= 2, 60, "the policy takes points")
         self.assertIn('kedge_backup_last_point_timestamp_seconds{vm="gold",target="nas"}', self.run_kedge("metrics"))

@@ -86,7 +86,7 @@ class Alert(Site):
         self.expect_named(*everything)
 
         c.apply(1, text_of(policy("narrow", **{"match-labels": {"backup": "nightly"}})))
-        self.expect_backups("erp", "volume:claim", iso)
+        self.expect_backups("erp", "volume:claim", iso, "site:configuration")
         self.expect_named(*others)
 
         self.run_kedge("vm", "set", "erp", "labels={}")
@@ -95,6 +95,7 @@ class Alert(Site):
         self.restart(1, 50)
         self.expect_named(*everything)
 
+        self.run_kedge("backup-policy", "rm", "narrow")
         c.apply(1, text_of(policy("all", include=["none"])))
         self.expect_named("volume claim", "volume archive", "image setup", "secret pin")
         mixed = text_of(policy("all", include=["none", "images"]))
@@ -103,6 +104,44 @@ class Alert(Site):
         self.expect_named()
         self.expect_backups("erp", "till", "scratch", "kept-1", "stateless-1", "volume:claim", "volume:archive",
                             iso, unused, "site:configuration")
+
+
+class Projects(Site):
+    @staticmethod
+    def project(name: str, address: str) -> list[dict[str, Any]]:
+        own = {"project": name}
+        return [{"kind": "project", "name": name, "networks": ["lan"], "addresses": [address]},
+                {"kind": "network", "name": name + "-net", "managed": True, **own},
+                secret(name + "-pin", **own), volume(name + "-claim", **own),
+                vm(name + "-db", run=False, networks=[name + "-net"], labels={"of": name}, **own,
+                   **{"volume-slots": 1}),
+                {"kind": "load-balancer", "name": name + "-lb", "address": address, "match-labels": {"of": name},
+                 "ports": [80], **own}]
+
+    def test_a_narrow_policy_returns_its_vms_and_leaks_nothing(self) -> None:
+        c = self.c
+        c.apply(1, text_of(*self.project("shop", "10.77.0.80"), *self.project("bank", "10.77.0.81")))
+        for name in ("shop", "bank"):
+            self.run_kedge("volume", "attach", name + "-claim", name + "-db")
+        c.apply(1, text_of(policy("narrow", **{"match-labels": {"of": "shop"}})))
+        self.expect_backups("shop-db", "volume:shop-claim", "site:configuration")
+        self.run_kedge("backup", "run", "site:configuration")
+        point = self.points("site:configuration")[-1]
+        saved = self.restic(point, "dump", point["id"], "/")
+        self.assertIn(b"shop-net", saved)
+        self.assertNotIn(b"bank", saved)
+        self.assertEqual(self.listed(), {"vm bank-db", "volume bank-claim", "secret bank-pin", "secret shop-pin"})
+        c.kill_node(1)
+
+        new = self.enterContext(harness.NoGuests(1, name="rebuilt"))
+        test_backups.wait_ready(new)
+        new.apply(1, test_backups.target_yaml("nas", self.nas, f"key: '{self.key}'\n"))
+        plan = new.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]
+        self.assertIn("do not need", plan["not_included"])
+        self.assertEqual({item["name"] for item in plan["objects"] if item["action"] == "restore"},
+                         {"shop", "shop-net", "shop-claim", "shop-db", "shop-lb", "narrow"})
+        new.command(1, "site", "rebuild", "nas", "--yes", timeout=300)
+        self.assertEqual([each["name"] for each in new.status(1)["vms"]], ["shop-db"])
 
 
 class ManyNames(Site):

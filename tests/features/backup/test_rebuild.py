@@ -114,7 +114,7 @@ class Parts(test_backups.StoppedVms):
     step_needs = ("servers",)
 
     def add_policy(self, fields):
-        self.c.apply(1, "{kind: backup-policy, name: p, target: nas, %s}" % fields)
+        self.c.apply(1, "{kind: backup-policy, name: p, target: nas, include: [none], %s}" % fields)
         self.addCleanup(self.c.command, 1, "backup-policy", "rm", "p")
 
     def test_a_restored_vm_has_its_hardware(self):
@@ -192,7 +192,8 @@ class Parts(test_backups.StoppedVms):
         # Without keep-erased; under a longer one; no member; with a snapshot; with its disks; disposable.
         for number, keep in (6, None), (7, "1d"), (1, "1s"), (2, None), (3, None), (4, None):
             if keep:
-                c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [pool-5], keep-erased: %s}" % keep)
+                c.apply(1, "{kind: backup-policy, name: p, target: nas, vms: [pool-5], include: [none],"
+                           " keep-erased: %s}" % keep)
             self.define("pool-%d" % number, "labels: {vm-set: pool}\n" * (number > 1))
             self.run_kedge("backup", "run", "pool-%d" % number)
         self.run_kedge("snapshot", "create", "pool-2", "kept", "--target", "nas")

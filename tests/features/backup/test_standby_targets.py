@@ -22,7 +22,7 @@ class Standbys(test_backups.Backups):
         cls.cluster = c = Site(3, name=cls.__name__)
         cls.add_target()
         c.apply(1, "kind: vm\nname: db\nmemory: 64MiB\nrun: false\ndisks: [{name: root, size: 1MiB, replicas: 2}]\n"
-                   "---\nkind: backup-policy\nname: daily\ntarget: nas\nvms: [db]\ninterval: 1d\n")
+                   "---\nkind: backup-policy\nname: daily\ntarget: nas\nvms: [db]\ninterval: 1d\ninclude: [none]\n")
         c.wait_for(lambda: [row["points"] for row in c.kedge(1, "backup", "ls")["backups"]] == [1], 60, "a backup")
 
     def setUp(self):

@@ -72,7 +72,7 @@ class Backups(test_ui.UiCase):
         return path
 
     def add_policy(self, name, fields):
-        self.c.apply(1, "kind: backup-policy\nname: %s\n%s" % (name, fields))
+        self.c.apply(1, "kind: backup-policy\nname: %s\ninclude: [none]\n%s" % (name, fields))
         self.addCleanup(self.c.command, 1, "backup-policy", "rm", name)
 
     def points(self, vm):

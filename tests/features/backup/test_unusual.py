@@ -46,7 +46,8 @@ class Case(test_backups.Backups):
         return ("backup-unusual", "files") in test_backups.alerts(self.c, None)
 
     def set_policy(self, hold_unusual):
-        self.c.apply(None, "kind: backup-policy\nname: daily\ntarget: nas\nvms: [files]\ninterval: 24h\n"
+        self.c.apply(None, "kind: backup-policy\nname: daily\ntarget: nas\nvms: [files]\ninclude: [none]\n"
+                           "interval: 24h\n"
                            "keep: {last: 1}\n" + ("" if hold_unusual else "hold-unusual: false\n"))
 
     def prune(self, *options):

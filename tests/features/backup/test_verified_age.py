@@ -13,7 +13,7 @@ from test_backups import MIB
 
 class Rotation(test_backups.StoppedVms):
     def set_policy(self, interval):
-        self.c.apply(1, "kind: backup-policy\nname: db\ntarget: bucket\nvms: [db]\ninterval: 1d\n"
+        self.c.apply(1, "kind: backup-policy\nname: db\ntarget: bucket\nvms: [db]\ninterval: 1d\ninclude: [none]\n"
                         f"verify-interval: {interval}\nverify-percent: 1\n")
 
     def data_packs(self):

@@ -119,7 +119,8 @@ def backups(s):
 
     os.mkdir(s.c.root + "/nas")
     s.apply({"kind": "backup-target", "name": "nas", "type": "directory", "path": s.c.root + "/nas"},
-            {"kind": "backup-policy", "name": "daily", "target": "nas", "vms": ["till"], "interval": "1d"})
+            {"kind": "backup-policy", "name": "daily", "target": "nas", "vms": ["till"], "interval": "1d",
+             "include": ["none"]})
     s.c.wait_for(is_saved, 60, "a backup succeeds")
     s.probes["backup"] = is_saved
 

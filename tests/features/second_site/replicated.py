@@ -11,6 +11,7 @@ from typing import Any
 
 import disks
 import harness
+import previous_release
 import stand_ins
 
 sys.path += [harness.ROOT + "/tests/repository", harness.ROOT + "/tests/volume"]
@@ -121,8 +122,9 @@ class Pair:
         """With a policy that takes one point by itself."""
         both = {"name": vm, "target": "bucket", "vms": [vm]}
         peer = self.ids[self.b if cluster is self.a else self.a]
-        cluster.apply(None, stand_ins.text_of({"kind": "backup-policy", **both, "interval": "24h", "keep": {"last": 2}},
-                                              {"kind": "recovery-plan", **both, "peer": peer, **fields}))
+        policy = {"kind": "backup-policy", **both, "interval": "24h", "keep": {"last": 2},
+                  "include": [] if isinstance(cluster, previous_release.Cluster) else ["none"]}
+        cluster.apply(None, stand_ins.text_of(policy, {"kind": "recovery-plan", **both, "peer": peer, **fields}))
 
     def define(self, vm: str, size: int, *more: dict[str, Any], **fields: Any) -> None:
         own = [stand_ins.disk(name, size=size) for name in DISKS]

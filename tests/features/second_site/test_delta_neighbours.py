@@ -171,7 +171,7 @@ class LongestNames(Sites):
             cluster.apply(None, stand_ins.text_of(
                 {"kind": "backup-target", "name": target, "type": "s3", "url": location["url"], "secret": "s3",
                  "account": location["account"], "key": self.pair.key},
-                {"kind": "backup-policy", **both, "interval": "24h"},
+                {"kind": "backup-policy", **both, "interval": "24h", "include": ["none"]},
                 {"kind": "recovery-plan", **both, "peer": self.pair.ids[peer], "rpo": "3s", "interval": "2s"}))
         self.pair.await_current(vm)
         run(a, "backup", "run", vm)
