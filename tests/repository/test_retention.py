@@ -99,6 +99,11 @@ class Retention(Points):
                 self.nights([110], keep)
                 self.assertEqual(self.prune(keep), after_two)
 
+    def test_requested_points_without_a_record_stay(self) -> None:
+        self.nights([0, 1], {}, note="a job")
+        self.nights([2, 3], {"daily": 2})
+        self.assertEqual(self.prune({"daily": 2}), ([0, 1, 2, 3], 2))
+
     def test_a_point_without_a_policy_inherits(self) -> None:
         self.nights([0], {"daily": 2})
         self.nights([1, 2], {}, inherits_keep=True)

@@ -6,8 +6,8 @@
  * rule's count can only fall from the oldest point to the newest. Wherever it falls, the higher count is applied to the
  * points up to there, as if no later ones existed. Those later points may expire sooner, so they must displace none.
  *
- * Points of earlier releases record no retention. They get that of the next point if it would have left just these
- * points, and otherwise stay. Each subset of such points fits too, so a prune does not change the verdict. */
+ * Points of earlier releases record no retention. They get that of the next point if a policy took them, and that
+ * retention would have left just these points. Otherwise they stay. Each subset of points that fit does so too. */
 #include "features/backup/repository/internal.h"
 
 #include <stdlib.h>
@@ -123,6 +123,15 @@ static bool records_retention(const struct point *p)
 	return p->info.keeps_all || repository_keep_expires(&p->info.keep);
 }
 
+/* Returns whether a policy has taken any of the @n @points. Only a requested point has a note, which is its job. */
+static bool had_policy(const struct point *points, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (!points[i].info.note[0])
+			return true;
+	return false;
+}
+
 /* Returns whether @keep retains all of the @n @points, apart from the newest ones that no prune may have seen. */
 static bool fits(const struct point *points, size_t n, const struct repository_keep *keep)
 {
@@ -146,7 +155,7 @@ void retention_infer(struct point *points, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		if (!records_retention(&points[i]))
 			continue;
-		if (first < i && fits(points + first, i - first, &points[i].info.keep))
+		if (had_policy(points + first, i - first) && fits(points + first, i - first, &points[i].info.keep))
 			for (; first < i; first++)
 				points[first].info.keep = points[i].info.keep;
 		first = i + 1;
