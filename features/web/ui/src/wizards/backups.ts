@@ -195,10 +195,7 @@ function review(answers: Answers): Review {
     ],
     definition: { documents: [...storageDocuments(answers), policy] },
     after: ['Test the storage from every node; if that fails, nothing is kept', 'Take the first backups now'],
-    warnings: [
-      (answers.existing ?? answers.key) && 'The retention also deletes earlier backups of these VMs on this target, unless another schedule keeps them.',
-      answers.label && names.length === 0 && `No VM with disks has the label ${answers.label}.`,
-    ],
+    warnings: [answers.label && names.length === 0 && `No VM with disks has the label ${answers.label}.`],
   };
 }
 
