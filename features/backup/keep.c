@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define DAY (86400 * USEC_PER_SEC)
+
 /* What the policies say about one repository. */
 struct current {
 	struct repository_keep keep;
@@ -14,25 +16,47 @@ struct current {
 	bool has_policy, lacks_zone;
 };
 
+/* Raises the count in @keep for the days, weeks or months that the `last` of @policy spans on its own schedule. That
+ * selects no further point while this schedule alone applies, but keeps a more frequent one from displacing them. */
+static void add_span_of_last(struct repository_keep *keep, const struct backup_policy_spec *policy)
+{
+	struct calendar schedule = {};
+	usec_t period = policy->interval;
+	uint32_t *count, span;
+
+	if (policy->schedule[0]) {
+		(void)calendar_parse_schedule(policy->schedule, &schedule, nullptr);
+		period = schedule.is_monthly ? 31 * DAY : schedule.days & (schedule.days - 1) ? DAY : 7 * DAY;
+	}
+	count = period >= 31 * DAY ? &keep->monthly : period >= 7 * DAY ? &keep->weekly : &keep->daily;
+	span = (uint32_t)(policy->keep.last / (schedule.n_starts ? schedule.n_starts : (DAY + period - 1) / period));
+	if (span > 1 && span > *count) /* the newest point stays anyway */
+		*count = span;
+}
+
 /* Fills in the struct current @arg. The plan is refreshed first, so that it has a policy that was just applied. */
 static int current_cb(struct task *t, void *arg)
 {
 	struct backup_plan *plan = &t->backups->plan;
 	const struct backup_duty *duty;
+	struct current *ret = arg;
 	struct backup_rules rules;
 
 	backup_plan_refresh(plan, t->backups->config.store, t->backups->config.node);
 	duty = backup_plan_duty(plan, &t->spec.source.key);
 	rules = backup_plan_rules(plan, duty);
-	*(struct current *)arg = (struct current){.keep = {.last = rules.keep.last,
-							   .hourly = rules.keep.hourly,
-							   .daily = rules.keep.daily,
-							   .weekly = rules.keep.weekly,
-							   .monthly = rules.keep.monthly,
-							   .yearly = rules.keep.yearly},
-						  .keep_erased = backup_keeps_erased(plan, t->spec.source.key.target),
-						  .has_policy = duty != nullptr,
-						  .lacks_zone = rules.lacks_zone};
+	*ret = (struct current){.keep = {.last = rules.keep.last,
+					 .hourly = rules.keep.hourly,
+					 .daily = rules.keep.daily,
+					 .weekly = rules.keep.weekly,
+					 .monthly = rules.keep.monthly,
+					 .yearly = rules.keep.yearly},
+				.keep_erased = backup_keeps_erased(plan, t->spec.source.key.target),
+				.has_policy = duty != nullptr,
+				.lacks_zone = rules.lacks_zone};
+	for (size_t i = 0; duty && rules.keep.last && i < plan->n_policies; i++)
+		if (duty->policies & 1u << i)
+			add_span_of_last(&ret->keep, &plan->policies[i]);
 	return 0;
 }
 

@@ -8,6 +8,7 @@ from typing import Any
 import harness
 import stand_ins
 import test_backups
+import test_clock
 from test_backups import alerts
 
 ALERT = "backup-retention-shortened"
@@ -122,6 +123,38 @@ class Retention(test_backups.StoppedVms):
         self.policy("often", "db", 1, target="builtin")
         self.run_kedge("backup", "prune", "db", "--shorten")
         self.assertEqual(len(self.ids("db")), 1)
+
+
+class Frequency(test_backups.StoppedVms, test_clock.Clocks):
+    def policy(self, name: str, vm: str, last: int, **when: str) -> None:
+        self.c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": name, "target": "nas", "vms": [vm],
+                                           "keep": {"last": last}, **when}))
+
+    def days(self, vm: str) -> set[str]:
+        return {point["time"][:10] for point in self.points(vm)}
+
+    def test_more_frequent_points_displace_no_night(self) -> None:
+        vms = {"joined": {"schedule": "daily at 02:00"}, "edited": {"interval": "1d"}}
+        for vm, when in vms.items():
+            self.define(vm)
+            self.policy(vm, vm, 3, **when)
+        for night in range(4):
+            self.restart(1, 24 * night)
+            for vm in vms:
+                self.run_kedge("backup", "run", vm)
+        before = {vm: sorted(self.days(vm))[-3:] for vm in vms}
+        self.assertEqual([len(days) for days in before.values()], [3, 3])
+        self.policy("often", "joined", 2, interval="10m")
+        self.policy("edited", "edited", 3, interval="10m")
+        for vm in vms:
+            for _ in range(3):
+                self.run_kedge("backup", "run", vm)
+            self.run_kedge("backup", "prune", vm)
+            self.assertEqual(sorted(self.days(vm)), before[vm], vm)
+        self.c.wait_for(lambda: (ALERT, "edited") in alerts(self.c), 60, "the edit needs a confirmation", poll=0.2)
+        self.assertNotIn((ALERT, "joined"), alerts(self.c))
+        self.run_kedge("backup", "prune", "edited", "--shorten")
+        self.assertEqual(len(self.points("edited")), 3)
 
 
 if __name__ == "__main__":
