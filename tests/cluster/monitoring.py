@@ -36,7 +36,7 @@ def replay(series, checks, every="15s", rules=(DEPLOY + "/rules.yml",), program=
                                  for time, expression, expected in checks]}
     with tempfile.NamedTemporaryFile("w") as f:
         json.dump({"rule_files": list(rules), "evaluation_interval": every, "tests": [test],
-                   "group_eval_order": ["kedge", "kedge-hourly"]}, f)
+                   "group_eval_order": ["own", "kedge", "kedge-hourly"]}, f)
         f.flush()
         promtool("test", "rules", f.name, program=program)
 
