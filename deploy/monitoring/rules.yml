@@ -31,12 +31,15 @@ groups:
         expr: group by (cluster) (kedge:last_contact_timestamp_seconds) unless on (cluster) kedge:quorum == 1
 
       # The firing alerts that cannot be judged now: those of such a site, and those of a node without measurements.
+      # A pending alert outlasts two failed scrapes, or it would never fire on a bad line. The third is KedgeMetricsMissing.
       - record: kedge:held
         expr: >-
-          (ALERTS{alertname=~"Kedge.+", alertstate="firing"} or kedge:held)
+          (ALERTS{alertname=~"Kedge.+", alertstate="firing"} or kedge:held{alertstate="firing"})
           and on (cluster) kedge:unknown
-          or (ALERTS{alertname=~"Kedge.+", alertstate="firing"} or kedge:held)
+          or (ALERTS{alertname=~"Kedge.+", alertstate="firing"} or kedge:held{alertstate="firing"})
           and on (cluster, node) (kedge_node_up unless on (cluster, node) kedge_node_info)
+          or ALERTS{alertname=~"Kedge.+", alertstate="pending"}
+          and on (cluster) (kedge:unknown and on (cluster) max_over_time(kedge:quorum[40s]) == 1)
 
       # Kedge's alerts that are not silenced. One that the newest push lacks has ended, even without a stale marker.
       - record: kedge:alert

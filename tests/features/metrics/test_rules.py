@@ -83,6 +83,16 @@ class Rules(unittest.TestCase):
                     (900, 'count by (cluster, alertname) (last_over_time(ALERTS{alertstate="firing"}[1h]))',
                      firing(0, **dead)[2]))
 
+    def test_a_bad_line_hides_no_alert(self):
+        """Two of three scrapes fail. The other site dies when its alerts have only just begun."""
+        series = {'kedge_quorum{cluster="lossy"}': "1 stale _ " * 20,
+                  'kedge_alert{cluster="lossy",%s}' % NODE_DOWN: "1 stale _ " * 20,
+                  'kedge_node_lease_margin_seconds{cluster="lossy",node="n1"}': "0.6 stale _ " * 20,
+                  'kedge_quorum{cluster="dead"}': "1 1 stale",
+                  'kedge_alert{cluster="dead",%s}' % NODE_DOWN: "1 1 stale"}
+        self.replay(series, firing_throughout(360, 840, lossy=["KedgeAlert", "KedgeLeaseMarginLow"],
+                                              dead=["KedgeMetricsMissing"]))
+
     def test_a_dead_site_is_remembered_until_it_is_retired(self):
         """Prometheus itself runs only once a day."""
         with tempfile.NamedTemporaryFile("w") as own:
