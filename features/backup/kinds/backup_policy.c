@@ -17,14 +17,11 @@ bool backup_policy_includes(const struct backup_policy_spec *p, const char *what
 	return false;
 }
 
-/* Validates the fields of a policy that depend on each other, and parses its window and schedules. */
-static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+/* Validates `include`, which a policy for snapshots can only set to none. */
+static int check_include(const struct backup_policy_spec *p, const struct msgpack_object *root, struct mistake *m)
 {
-	const struct backup_policy_spec *p = spec;
 	uint32_t known = (uint32_t)backup_policy_includes(p, "configuration") + backup_policy_includes(p, "volumes") +
 			 backup_policy_includes(p, "images");
-	struct calendar calendar;
-	struct err e = {0};
 
 	if (known != p->n_include && !(p->n_include == 1 && backup_policy_includes(p, "none")))
 		return mistake_set(m, unpack_key(root, "include"),
@@ -32,6 +29,19 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (known > 0 && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
 		return mistake_set(m, unpack_key(root, "include"),
 				   "only VMs have snapshots; omit include, or use another target");
+	return 0;
+}
+
+/* Validates the fields of a policy that depend on each other, and parses its window and schedules. */
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct backup_policy_spec *p = spec;
+	int rc = check_include(p, root, m);
+	struct calendar calendar;
+	struct err e = {0};
+
+	if (rc < 0)
+		return rc;
 	if (p->freeze && p->crash_consistent)
 		return mistake_set(m, unpack_key(root, "crash-consistent"),
 				   "freeze and crash-consistent exclude each other; omit one");
