@@ -14,6 +14,7 @@ from aiosmtpd.controller import Controller
 
 import harness
 import monitoring
+import stand_ins
 
 REMEDIES = {"node-down n3": "Run `kedge status` for the cause and the remedy.",
             "no quorum": "VMs are frozen. Start a majority of the voters and check the network between them.",
@@ -96,7 +97,14 @@ class HeadOffice(unittest.TestCase):
         self.expect(("firing: shop: 2 of 2 alerts", "warning: shop: a\n  Look.\nwarning: shop: b\n  Look."))
 
     def test_two_sites_fail_and_are_repaired(self):
-        self.c, pushing = sites = [self.enterContext(harness.NoGuests(3, name=name)) for name in ("scraped", "pushing")]
+        """Each has a VM whose disk has a replica on every node. Its alerts are consequences, and cause no mail."""
+        sites = [self.enterContext(stand_ins.Cluster(3, name=name)) for name in ("scraped", "pushing")]
+        self.c, pushing = sites
+        till = stand_ins.vm("till", disks=[stand_ins.disk("root", replicas=3, backup=False)])
+        for site in sites:
+            site.apply(1, stand_ins.text_of(till))
+            site.wait_for(lambda site=site: site.qemus("till"), 60, "the guest runs")
+            self.assertNotEqual(site.vm(1, "till")["node"], "n3", "a failover would be a further mail")
         prometheus = self.start_prometheus()
         pushing.apply(1, json.dumps({"kind": "metrics-target", "name": "hq",
                                      "url": "http://%s/api/v1/write" % prometheus.address}))
