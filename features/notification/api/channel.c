@@ -159,6 +159,15 @@ static bool needs_reminder(const struct target *t, struct channel *c, const stru
 	return c->told_critical && t->spec.remind && now >= c->told_critical + t->spec.remind;
 }
 
+/* A consequence that begins after the message about its cause is not sent to people. It still counts as delivered,
+ * so that the message about the end of the cause does not announce it as a new fault. */
+static void adopt_consequences(struct channel *c, const struct notice_alerts *firing)
+{
+	for (size_t i = 0; i < firing->n && c->delivered.n < NOTICE_ALERTS_MAX; i++)
+		if (firing->v[i].cause && !has_key(&c->delivered, firing->v[i].key))
+			*alerts_add(&c->delivered) = firing->v[i];
+}
+
 void channel_update(struct target *t, struct channel *c, struct due due)
 {
 	bool is_current;
@@ -172,6 +181,7 @@ void channel_update(struct target *t, struct channel *c, struct due due)
 	if (!c->delivery && is_current) {
 		c->failures = 0;
 		c->error[0] = '\0';
+		adopt_consequences(c, &due.notice.firing);
 	}
 	if (c->delivery || is_current || due.awaits_incident || clock_boottime() < c->not_before) {
 		alerts_clear(&due.notice.firing);

@@ -65,6 +65,9 @@ class Consequences(Case):
             self.assertRegex(post["title"], f"warning: node-down {dead.name}$")
             self.assertRegex(post["text"], r"remedy: power it on.*\n(  consequence: volume .*\n){10}  and 2 more\n")
         c.holds_for(lambda: len(people) == len(program) == 1, 6, "there is no further message")
+        c.apply(self.via, stand_ins.text_of(stand_ins.vm("late", disks=disks[:1])))
+        self.until(lambda: "late.d0" in str(program[-1]["alerts"]), "only the program is told of a later consequence")
+        self.assertEqual(len(people), 1)
 
         os.unlink(dead.bin + "/kedge-vol")  # so the replicas stay out of sync
         c.start(dead.number)
@@ -74,6 +77,7 @@ class Consequences(Case):
         self.assertEqual(self.series("kedge_alert_consequence"), set())
         self.assertIn("\n  - volume a.d0: ", c.command(self.via, "status").stdout)
         self.until(lambda: "\nwarning: volume a.d0: " in people[-1]["text"], "the consequences surface for people")
+        self.assertRegex(people[1]["title"], f"resolved: node-down {dead.name}; warnings that remain")
 
 
 class Drills(Case):
