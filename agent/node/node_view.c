@@ -24,6 +24,14 @@ static bool is_away(struct node *n, node_id_t node, bool is_up)
 	return l->silent_since && n->config.replace_after && now_of(n) - l->silent_since >= n->config.replace_after;
 }
 
+/* Has an administrator taken @node back within the last @span? */
+static bool was_taken_back(const struct node *n, node_id_t node, usec_t span)
+{
+	const struct store_term *aside = &n->standings[node].verdicts[UNRELIABLE_SET_ASIDE].term;
+
+	return aside->since && !aside->until && n->env.wall(n->env.ctx) - aside->since < span;
+}
+
 /* A failure is an expired lease. A drained node goes down on purpose, and so do all nodes in a site shutdown. */
 static bool is_flapping(struct node *n, const struct consensus_view *raft, node_id_t node, bool is_up)
 {
@@ -32,6 +40,8 @@ static bool is_flapping(struct node *n, const struct consensus_view *raft, node_
 	bool is_down = !is_up && (l->flaps.is_down || (!l->info.draining && !node_holds_vms(n) &&
 						       lease_leader_may_take(&n->leader, raft, node, now_of(n))));
 
+	if (l->flaps.count > 0 && was_taken_back(n, node, now_of(n) - l->flaps.last))
+		l->flaps.count = 0;
 	return scheduler_is_flapping(&l->flaps, is_down, now_of(n), policy->flap_limit, policy->flap_period);
 }
 

@@ -2,6 +2,7 @@
  * The records of unreliable nodes and of their outages: their commands and their query. */
 #include "store/cluster/unreliable.h"
 
+#include "base/features.h"
 #include "store/internal.h"
 #include "store/history/interruptions.h"
 
@@ -107,7 +108,8 @@ static void renew(struct store_term *term, usec_t wall, usec_t duration)
 				    duration == USEC_INFINITY ? FOREVER : wall + duration};
 }
 
-/* An administrator who takes a node back has repaired it. */
+/* An administrator who takes a node back has repaired it. A verdict with a start but no `until` keeps the time of that
+ * for the leader, which counts the node's crashes in its memory. */
 static void forgive(struct store *s, const struct store_node *node)
 {
 	const struct store_outages outages = outages_of(s, node->node);
@@ -116,6 +118,9 @@ static void forgive(struct store *s, const struct store_node *node)
 		store_event_add(s, "node", node->name, "its outages are forgotten at the request of %s", s->actor);
 	sql_write(&s->q, "UPDATE outages SET until=0 WHERE node=?", "u", (uint64_t)node->node);
 	sql_write(&s->q, "DELETE FROM unreliable_nodes WHERE node=?", "u", (uint64_t)node->node);
+	if (s->level >= FEATURE_CURRENT_ALERTS)
+		sql_write(&s->q, "INSERT INTO unreliable_nodes VALUES(?,?,?,?,0,'')", "uuuu", (uint64_t)node->node,
+			  (uint64_t)UNRELIABLE_SET_ASIDE, s->wall, s->wall);
 }
 
 void store_apply_node_unreliable(struct store *s, const struct command_node_unreliable *c, struct store_result *)

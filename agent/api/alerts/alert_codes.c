@@ -224,7 +224,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_NODE_FLAPPING] = {
 		.code = "node-flapping", .severity = ALERT_WARNING,
 		.cause = "The node has reached the placement policy's [`flap-limit`](placement.md#flapping-nodes).",
-		.remedy = "check the power supply and the network of NAME",
+		.remedy = "check the power supply and the network of NAME; then run `kedge node take-back NAME`",
 	},
 	[ALERT_NODE_FAILS_VMS] = {
 		.code = "node-fails-vms", .severity = ALERT_WARNING,

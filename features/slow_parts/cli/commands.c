@@ -33,8 +33,8 @@ static const struct command node_commands[] = {
 	 "keeps its vote. A VM with two replicas cannot fail over until you run kedge node take-back.",
 	 "--dry-run", 1 | PREVIEWS, set_aside},
 	{"node take-back", "NODE [--dry-run]", "resync and use a node's replicas again",
-	 "Run it after a repair. It also forgets the node's short outages and a bad link.", "--dry-run", 1 | PREVIEWS,
-	 take_back},
+	 "Run it after a repair. It also forgets the node's crashes, short outages and a bad link.", "--dry-run",
+	 1 | PREVIEWS, take_back},
 	{0},
 };
 

@@ -208,7 +208,7 @@ class Site:
             self.c.command(self.first, "vm", "restart", alert["object"])
         elif alert["code"] == "node-drained":  # an undrain has met a fault
             self.c.command(alert["object"], "node", "undrain")
-        elif alert["code"] in ("node-intermittent", "node-link-bad", "node-set-aside"):  # cables, or a lost take-back
+        elif alert["code"] in ("node-flapping", "node-intermittent", "node-link-bad", "node-set-aside"):
             self.c.command(self.first, "node", "take-back", alert["object"])
         elif alert["code"] == "job-failed" and JOB_REFUSALS.search(alert["text"]):
             self.c.command(self.first, "job", "cancel", alert["object"])
@@ -266,7 +266,7 @@ class Site:
         for alert in status["alerts"]:
             if alert["code"] == "volume-unverified" and self.has_crashed_alone(alert["object"]):
                 continue
-            if self.reports_absence(alert) or alert["code"] == "node-flapping":  # it lasts for half an hour
+            if self.reports_absence(alert):
                 continue
             yield f"alert {alert['code']}: {alert['text']}"
             self.follow_remedy(alert)

@@ -85,7 +85,7 @@ class RebootLoop(harness.ClusterCase):
     def test_the_third_crash_is_reported_without_a_policy(self):
         c, leader = self.c, self.c.leader()
         bad = leader % 3 + 1
-        for _ in range(3):
+        for crashes in range(1, 7):
             c.wait_ready()
             self.assertEqual(c.alerts_with("node-flapping", leader), [])
             c.kill_node(bad)
@@ -93,7 +93,10 @@ class RebootLoop(harness.ClusterCase):
             time.sleep(FLAP_S)  # until the leader would have taken over
             c.start(bad)
             c.wait_for(lambda: not c.alerts_with("node-down", leader), 60, "the node is back")
-        self.assertEqual([alert["object"] for alert in c.alerts_with("node-flapping", leader)], [f"n{bad}"])
+            if crashes % 3 == 0:
+                self.assertEqual([alert["object"] for alert in c.alerts_with("node-flapping", leader)], [f"n{bad}"])
+                c.command(leader, "node", "take-back", f"n{bad}")
+                c.wait_for(lambda: not c.alerts_with("node-flapping", leader), 30, "the crashes are forgotten")
 
 
 class Switch(WithoutGuests):
