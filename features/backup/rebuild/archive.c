@@ -37,9 +37,10 @@ static bool has_key(const struct archive_repository *repository, const struct re
 	       strcmp(repository->source.key.target, key->target) == 0;
 }
 
-/* Returns the item whose subject has the ID @uuid, or NULL. */
-static const struct rebuild_item *find_item(const struct rebuild *r, const char *uuid)
+const struct rebuild_item *archive_owner(const struct archive *a, const char *uuid)
 {
+	const struct rebuild *r = a->rebuild;
+
 	for (size_t i = 0; i < r->n_items; i++)
 		if (definition_has_text(r->items[i].object, "uuid", uuid))
 			return &r->items[i];
@@ -48,7 +49,7 @@ static const struct rebuild_item *find_item(const struct rebuild *r, const char 
 
 void archive_name(const struct archive *a, const struct archive_repository *repository, char ret[NAME_BYTES_MAX])
 {
-	const struct rebuild_item *item = find_item(a->rebuild, repository->source.key.uuid);
+	const struct rebuild_item *item = archive_owner(a, repository->source.key.uuid);
 
 	if (!item || !unpack_str(unpack_key(item->object, "subject"), ret, NAME_BYTES_MAX) ||
 	    !subject_name_is_valid(ret, repository->source.key.uuid))
@@ -216,7 +217,7 @@ static void expect(const struct opening *o, const struct msgpack_object *target,
 	if (!unpack_str(target, name, sizeof name) || !unpack_str(uuid, key->uuid, sizeof key->uuid))
 		return;
 	text_fit(key->target, sizeof key->target, present_name(a, name));
-	record.is_former = !is_scheduled && !find_item(a->rebuild, key->uuid);
+	record.is_former = !is_scheduled && !archive_owner(a, key->uuid);
 	for (struct archive_repository *found = a->repositories; found < a->repositories + a->n_repositories; found++)
 		if (has_key(found, key)) {
 			found->recorded = record.recorded;
@@ -255,6 +256,7 @@ int archive_open(struct rebuild *r)
 	CHECK(!r->archive);
 	o->archive = r->archive = xcalloc(1, sizeof *r->archive);
 	r->archive->rebuild = r;
+	r->archive->configured = r->configuration.show.n_points > 0 ? r->configuration.show.points[0].time : 0;
 	r->archive->repositories = xcalloc(1, sizeof *r->archive->repositories);
 	rc = task_call(r->task, read_targets_cb, o);
 	if (rc == 0) {
@@ -329,6 +331,8 @@ static void list_points(const struct archive *a, struct archive_repository *repo
 		text_fit(point->id, sizeof point->id, op.points[i].id);
 		repository->n_points++;
 	}
+	if (op.n_points > 0 && subject_name_is_valid(op.points[op.n_points - 1].vm, repository->source.key.uuid))
+		backup_source_rename(&repository->source, op.points[op.n_points - 1].vm);
 	if (strcmp(a->rebuild->request.name, BACKUP_LATEST) != 0)
 		qsort(repository->points, repository->n_points, sizeof *repository->points, compare_newest_first);
 	operation_close(&op);

@@ -39,7 +39,8 @@ struct archive {
 	const struct rebuild *rebuild;
 	struct archive_repository *repositories; /* those on the rebuild's own target are first */
 	size_t n_repositories;
-	usec_t as_of; /* of the rebuild's own target; later points on other targets are ignored. 0: none */
+	usec_t configured; /* the time of the configuration that is being rebuilt */
+	usec_t as_of;      /* of the rebuild's own target; later points on other targets are ignored. 0: none */
 };
 
 /* Finds the repositories on the targets that this cluster has now, and sets r->archive. Fails only if cancelled. */
@@ -56,7 +57,9 @@ struct archive_point *archive_choose(struct archive *a, const char *uuid, struct
 [[nodiscard]] int archive_read(const struct archive *a, struct archive_point *point, struct opened_point *ret);
 /* [any] Returns @point as a restore job names it. */
 struct chosen_point archive_chosen(const struct archive_point *point);
-/* [any] Copies the name of the subject of @repository in the configuration, or else in its path, to @ret. */
+/* [any] Returns the item whose subject has the ID @uuid, or NULL. */
+const struct rebuild_item *archive_owner(const struct archive *a, const char *uuid);
+/* [any] Copies the name that the subject of @repository has in the configuration, or else in its points, to @ret. */
 void archive_name(const struct archive *a, const struct archive_repository *repository, char ret[NAME_BYTES_MAX]);
 
 /* [any] Replaces @doubt by @other, if that reaches further. */

@@ -19,6 +19,7 @@
 struct claim {
 	char id[VOLUME_NAME_ID];
 	size_t vm; /* the index in r->items */
+	bool has_data;
 };
 
 /* The state of disks_survey(). */
@@ -151,9 +152,8 @@ static void set_priority(const struct rebuild *r, struct rebuild_item *item, con
  * has an older one or none. If it needs a missing object, the configuration's is used instead, or the VM is blocked. */
 static void choose_definition(struct search *s, struct rebuild_item *item, const struct opened_point *point)
 {
-	const struct operation *configuration = &s->r->configuration.show;
 	const struct msgpack_object *saved = point->definition.root;
-	bool is_later = configuration->n_points > 0 && item->point.time > configuration->points[0].time;
+	bool is_later = item->point.time > s->r->archive->configured;
 	struct resource_key missing;
 	bool is_incomplete = find_missing(s->r, unpack_key(saved, "vm"), &missing);
 
@@ -173,6 +173,7 @@ static void claim_disks(struct search *s, const struct rebuild_item *item, const
 	struct claim claim = {.vm = (size_t)(item - s->r->items)};
 
 	for (size_t i = 0; unpack_str(identity_of(point->definition.root, i, true), claim.id, sizeof claim.id); i++) {
+		claim.has_data = !skipped_has(point_skipped(point), i);
 		s->claims = xrealloc(s->claims, (s->n_claims + 1) * sizeof claim);
 		s->claims[s->n_claims++] = claim;
 	}
@@ -222,11 +223,33 @@ static int survey_vm(struct search *s, struct rebuild_item *item)
 
 /* ---- the second pass: volumes and disks ---- */
 
+/* Blocks the VM of @claim if that disk has newer data elsewhere. A point's own definition cannot be combined with a
+ * disk from another point. */
+static void check_claim(const struct search *s, const struct claim *claim)
+{
+	struct rebuild_item *vm = &s->r->items[claim->vm];
+	struct wanted_disk wanted = {.vm_point = vm->point.time, .is_disk = true, .is_in_vm_point = true};
+	char name[NAME_BYTES_MAX];
+	struct newest_copy copy;
+
+	if (!claim->has_data || vm->action != REBUILD_RESTORE)
+		return;
+	memcpy(wanted.id, claim->id, sizeof wanted.id);
+	copy = newest_find(s->r->archive, &wanted);
+	if (copy.point) {
+		archive_name(s->r->archive, copy.point->repository, name);
+		copy.doubt = (struct archive_doubt){.until = copy.point->time};
+		(void)snprintf(copy.doubt.text, sizeof copy.doubt.text,
+			       "one of its disks has newer data in the points of '%s'; use kedge restore", name);
+	}
+	newest_weigh(s->r, vm, &copy.doubt);
+}
+
 /* Returns the VM that returns with the disk @id because its point has it, or NULL. */
 static const struct rebuild_item *find_claimant(const struct search *s, const char *id)
 {
 	for (size_t i = 0; i < s->n_claims; i++)
-		if (strcmp(s->claims[i].id, id) == 0)
+		if (strcmp(s->claims[i].id, id) == 0 && s->r->items[s->claims[i].vm].action == REBUILD_RESTORE)
 			return &s->r->items[s->claims[i].vm];
 	return nullptr;
 }
@@ -235,7 +258,6 @@ static const struct rebuild_item *find_claimant(const struct search *s, const ch
  * configuration, unless that has none, or the volume's own point is later. */
 static void use_copy(const struct rebuild *r, struct rebuild_item *item, const struct newest_copy *copy)
 {
-	const struct operation *configuration = &r->configuration.show;
 	const struct archive_point *point = copy->point;
 	char name[NAME_BYTES_MAX], note[BACKUP_TEXT_BYTES_MAX];
 	bool is_disk = point && subject_kind(point->repository->source.key.uuid) == SUBJECT_VM;
@@ -248,8 +270,7 @@ static void use_copy(const struct rebuild *r, struct rebuild_item *item, const s
 	if (point)
 		use_point(r, item, point);
 	if (point && (!item->object || item->definition.root) &&
-	    (is_disk || !item->object ||
-	     (configuration->n_points > 0 && point->time <= configuration->points[0].time))) {
+	    (is_disk || !item->object || point->time <= r->archive->configured)) {
 		item->disks[0] = (char)(DISK_FIRST + copy->position);
 		site_volume_member(item->key.name, name);
 		backup_source_rename(&item->point.source, name);
@@ -324,7 +345,7 @@ static void survey_disk(const struct search *s, size_t index, size_t disk)
 		copy = newest_find(s->r->archive, &wanted);
 	if (copy.point || (!wanted.is_in_vm_point && !vm->has_no_point))
 		add_volume(s->r, index, disk, &copy);
-	else if (wanted.is_in_vm_point && !strstr(vm->reason, copy.doubt.text))
+	else if (wanted.is_in_vm_point)
 		newest_weigh(s->r, vm, &copy.doubt);
 }
 
@@ -363,6 +384,8 @@ int disks_survey(struct rebuild *r)
 		if (needs_point(item, "vm"))
 			rc = survey_vm(&s, item);
 	}
+	for (size_t i = 0; rc == 0 && i < s.n_claims; i++)
+		check_claim(&s, &s.claims[i]);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (needs_point(&r->items[i], "volume"))
 			survey_volume(&s, &r->items[i]);

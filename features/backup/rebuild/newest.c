@@ -10,8 +10,9 @@
  *   its user has changed since                      all; for a disk, those until it joined its VM
  *   nothing                                         EARLIER_POINTS_MAX of each VM; after a find, all newer ones
  *
- * An unreadable point of another VM is a doubt only for a disk that is known to have moved, so that one VM's damage
- * does not block all others. */
+ * Nothing is known about the time after the configuration, so EARLIER_POINTS_MAX of those points are always opened. An
+ * unreadable point of another VM is a doubt only for a disk that is known to have moved, so that one VM's damage does
+ * not block all others. */
 #include "features/backup/rebuild/newest.h"
 
 #include <stdio.h>
@@ -26,7 +27,7 @@ struct search {
 	struct archive *archive;
 	const char *id;
 	usec_t after; /* only later points count */
-	usec_t until; /* of later points, only the newest of each VM counts */
+	usec_t until; /* when the disk joined its VM; other VMs do not have it from then until the configuration */
 	bool has_moved;
 	struct newest_copy *best;
 };
@@ -52,10 +53,11 @@ static void list_candidates(const struct search *s, size_t depth, struct buf *re
 		archive_list(s->archive, repository);
 		if (s->has_moved && repository->doubt.until > s->after)
 			archive_raise(&s->best->doubt, &repository->doubt);
-		for (size_t k = 0; k < repository->n_points && k < depth; k++) {
+		for (size_t k = 0; k < repository->n_points && (k < depth || k < EARLIER_POINTS_MAX); k++) {
 			struct archive_point *point = &repository->points[k];
+			bool is_unknown = point->time > s->archive->configured && k < EARLIER_POINTS_MAX;
 
-			if (point->time > s->after && (k == 0 || point->time <= s->until))
+			if (point->time > s->after && (is_unknown || (k < depth && point->time <= s->until)))
 				buf_append(ret, &point, sizeof(struct archive_point *));
 		}
 	}
@@ -171,7 +173,7 @@ void newest_weigh(const struct rebuild *r, struct rebuild_item *item, const stru
 {
 	char text[BACKUP_TEXT_BYTES_MAX], time[TIME_BYTES];
 
-	if (doubt->until <= item->point.time)
+	if (doubt->until <= item->point.time || strstr(item->reason, doubt->text)) /* several disks may share a doubt */
 		return;
 	clock_format(item->point.time, time, sizeof time);
 	if (doubt->is_pending) {
@@ -205,6 +207,47 @@ void newest_decide(const struct rebuild *r, struct rebuild_item *item, const str
 
 /* ---- the configuration ---- */
 
+/* Adds an item for something that the configuration lacks. That invalidates all pointers into r->items. */
+static struct rebuild_item *add_item(struct rebuild *r, struct resource_key key, enum rebuild_action action)
+{
+	r->items = xrealloc(r->items, (r->n_items + 1) * sizeof *r->items);
+	r->items[r->n_items] = (struct rebuild_item){.key = key, .stage = STAGE_ON_DEMAND, .action = action};
+	return &r->items[r->n_items++];
+}
+
+/* Returns whether @repository is of a VM or volume that the configuration does not know. */
+static bool is_unconfigured(const struct rebuild *r, const struct archive_repository *repository)
+{
+	const char *uuid = repository->source.key.uuid;
+
+	if (repository->is_former || archive_owner(r->archive, uuid))
+		return false;
+	if (subject_kind(uuid) == SUBJECT_VOLUME)
+		return !unpack_key(unpack_key(r->configuration.definition.root, "volumes"),
+				   uuid + strlen(BACKUP_VOLUME_ID));
+	return subject_kind(uuid) == SUBJECT_VM;
+}
+
+void newest_list_later(struct rebuild *r)
+{
+	struct archive *a = r->archive;
+
+	for (size_t i = 0; i < a->n_repositories && !r->request.stack[0]; i++) {
+		const struct backup_source *source = &a->repositories[i].source;
+		const struct archive_point *point = nullptr;
+		const char *kind = subject_kind(source->key.uuid) == SUBJECT_VM ? "vm" : "volume";
+		struct rebuild_item *item;
+
+		if (is_unconfigured(r, &a->repositories[i]))
+			point = archive_choose(a, source->key.uuid, &(struct archive_doubt){});
+		if (!point || point->repository != &a->repositories[i] || point->time <= a->configured)
+			continue;
+		item = add_item(r, resource_key(kind, subject_bare_name(source->vm)), REBUILD_WITHHOLD);
+		(void)snprintf(item->reason, sizeof item->reason,
+			       "is newer than the configuration; use kedge restore %s", source->vm);
+	}
+}
+
 static bool have_same_part(const struct msgpack_object *a, const struct msgpack_object *b, const char *key)
 {
 	struct message_bin x = {}, y = {};
@@ -234,7 +277,6 @@ static bool have_same_objects(const struct opened_point *a, const struct opened_
 
 void newest_check_configuration(struct rebuild *r)
 {
-	const struct operation *own = &r->configuration.show;
 	struct archive_point *newest =
 		archive_choose(r->archive, r->request.source.key.uuid, &(struct archive_doubt){});
 	const char *target = newest ? newest->repository->source.key.target : "";
@@ -243,19 +285,16 @@ void newest_check_configuration(struct rebuild *r)
 	char time[TIME_BYTES];
 	bool is_same;
 
-	if (r->request.stack[0] || !newest || own->n_points == 0 || newest->time <= own->points[0].time ||
+	if (r->request.stack[0] || !newest || newest->time <= r->archive->configured ||
 	    strcmp(target, r->request.source.key.target) == 0)
 		return;
 	is_same = archive_read(r->archive, newest, &other) == 0 && have_same_objects(&r->configuration, &other);
 	point_close(&other);
 	if (is_same)
 		return;
-	r->items = xrealloc(r->items, (r->n_items + 1) * sizeof *r->items);
-	item = &r->items[r->n_items++];
-	*item = (struct rebuild_item){.key = resource_key("site", "configuration"),
-				      .stage = STAGE_ON_DEMAND,
-				      .action = r->request.accept_loss ? REBUILD_RESTORE : REBUILD_BLOCKED,
-				      .point.time = own->points[0].time};
+	item = add_item(r, resource_key("site", "configuration"),
+			r->request.accept_loss ? REBUILD_RESTORE : REBUILD_BLOCKED);
+	item->point.time = r->archive->configured;
 	clock_format(newest->time, time, sizeof time);
 	(void)snprintf(item->reason, sizeof item->reason,
 		       "backup-target '%s' has a newer one, of %s; use kedge site rebuild %s", target, time, target);

@@ -31,5 +31,7 @@ void newest_decide(const struct rebuild *r, struct rebuild_item *item, const str
 /* Adds a blocked item if another target has a later, different configuration than the one that is being rebuilt. That
  * invalidates all pointers into r->items. */
 void newest_check_configuration(struct rebuild *r);
+/* Adds a withheld item for each VM and volume that has later points than the configuration, which does not have it. */
+void newest_list_later(struct rebuild *r);
 
 #endif

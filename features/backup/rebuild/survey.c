@@ -399,7 +399,11 @@ int survey_points(struct rebuild *r)
 			survey_decide(item, REBUILD_LOST, "its boot files were never backed up; apply its file");
 		rc = task_sleep(r->task, 0);
 	}
-	return rc < 0 ? rc : disks_survey(r);
+	if (rc == 0)
+		rc = disks_survey(r);
+	if (rc == 0)
+		newest_list_later(r);
+	return rc;
 }
 
 /* ---- the dry run ---- */

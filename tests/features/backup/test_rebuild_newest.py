@@ -38,7 +38,9 @@ class Case(unittest.TestCase):
         away.rename(path)
 
 
-class Newest(Case):
+class Moves(Case):
+    slow = True
+
     def test_each_disk_has_its_newest_copy(self) -> None:
         site = self.site
         site.define("erp", "erp.root")
@@ -78,6 +80,21 @@ class Newest(Case):
         run(new, *REBUILD, "--at", then)
         self.assertEqual({contents(new)[name] for name in moved}, {"old"})
 
+    def test_points_after_the_configuration_count(self) -> None:
+        site = self.site
+        site.define("db", "db.root", "db.data")
+        site.back_up("nas", CONFIGURATION, "db")
+        site.define("late", "late.root")
+        site.move("db.data", "late")
+        site.back_up("nas", "late")
+        site.move("db.data", None)
+        site.back_up("nas", "late")
+        planned = plan(lost_site.replace(self, site, self.nas))
+        self.assertEqual([planned[vm]["action"] for vm in ("db", "late")], ["blocked", "withhold"])
+        self.assertIn("newer data in the points of 'late'", planned["db"]["reason"])
+
+
+class Targets(Case):
     def test_older_data_needs_consent(self) -> None:
         site = self.site
         for vm in ("erp", "web"):
