@@ -44,12 +44,6 @@ static bool is_skipped(const struct msgpack_object *disk)
 
 /* ---- the first pass: VMs ---- */
 
-/* [loop] Returns CALL_YES if this cluster has the object @key, and 0 if not. */
-static int exists_cb(struct task *t, void *key)
-{
-	return survey_exists(t->backups->config.store, key) ? CALL_YES : 0;
-}
-
 /* Returns whether the object @name of @kind is neither in the saved configuration nor in this cluster. Stores its key
  * in @ret. The network "lan" always exists. */
 static bool is_missing(const struct rebuild *r, const char *kind, const struct msgpack_object *name,
@@ -60,7 +54,7 @@ static bool is_missing(const struct rebuild *r, const char *kind, const struct m
 	if (!unpack_str(name, text, sizeof text))
 		return false;
 	*ret = resource_key(kind, strchr(text, '=') ? strchr(text, '=') + 1 : text); /* a secret may be VARIABLE=NAME */
-	return strcmp(text, "lan") != 0 && !survey_find(r, *ret) && task_call(r->task, exists_cb, ret) == 0;
+	return strcmp(text, "lan") != 0 && !survey_find(r, *ret) && !survey_is_present(r, ret);
 }
 
 /* Returns whether the document @vm needs a network, secret or project that the rebuilt site would lack, and stores the
@@ -317,7 +311,7 @@ static void add_volume(struct rebuild *r, size_t vm, size_t disk, const struct n
 	(void)unpack_str(unpack_key(unpack_at(disks_of(owner->definition.root), disk), "volume"), volume->key.name,
 			 sizeof volume->key.name);
 	use_copy(r, volume, name_is_valid(volume->key.name) ? copy : &(struct newest_copy){});
-	if (volume->action == REBUILD_RESTORE && task_call(r->task, exists_cb, &volume->key) == CALL_YES)
+	if (volume->action == REBUILD_RESTORE && survey_is_present(r, &volume->key))
 		survey_decide(volume, REBUILD_KEEP, "");
 	if (owner->has_no_point)
 		return;

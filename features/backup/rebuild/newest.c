@@ -257,45 +257,79 @@ static bool have_same_part(const struct msgpack_object *a, const struct msgpack_
 	return x.n == y.n && (x.n == 0 || memcmp(x.p, y.p, x.n) == 0);
 }
 
-/* Returns whether two configurations define the same objects. The status of an object does not count. */
-static bool have_same_objects(const struct opened_point *a, const struct opened_point *b)
+/* Returns whether two saved objects have the same definition. Their status does not count. */
+static bool are_equal(const struct msgpack_object *a, const struct msgpack_object *b)
 {
-	const struct msgpack_object *first = unpack_key(a->definition.root, "objects");
-	const struct msgpack_object *second = unpack_key(b->definition.root, "objects");
-	bool is_same = unpack_count(first) == unpack_count(second);
+	return merge_strings_equal(unpack_key(a, "digest"), unpack_key(b, "digest")) && have_same_part(a, b, "spec") &&
+	       have_same_part(a, b, "secret") && have_same_part(a, b, "definition");
+}
 
-	for (size_t i = 0; is_same && i < unpack_count(first); i++) {
-		const struct msgpack_object *x = unpack_at(first, i), *y = unpack_at(second, i);
+/* Returns whether the configuration @later has changed, added or deleted an object that this cluster lacks. A partial
+ * configuration says nothing about the objects that it leaves out. */
+static bool supersedes(const struct rebuild *r, const struct msgpack_object *later)
+{
+	bool is_own_partial = unpack_key(r->configuration.definition.root, "is_partial"), differs = false;
+	const struct msgpack_object *object;
+	size_t n_missing = 0, n_matched = 0;
 
-		is_same = merge_strings_equal(unpack_key(x, "name"), unpack_key(y, "name")) &&
-			  merge_strings_equal(unpack_key(x, "digest"), unpack_key(y, "digest")) &&
-			  have_same_part(x, y, "spec") && have_same_part(x, y, "secret") &&
-			  have_same_part(x, y, "definition");
+	for (size_t i = 0; !differs && (object = unpack_at(unpack_key(later, "objects"), i)); i++) {
+		const struct rebuild_item *item;
+		struct resource_key key = {};
+
+		(void)unpack_str(unpack_key(object, "kind"), key.kind, sizeof key.kind);
+		(void)unpack_str(unpack_key(object, "name"), key.name, sizeof key.name);
+		item = survey_find(r, key);
+		if (!item)
+			differs = !is_own_partial && !survey_is_present(r, &key);
+		else if (item->action == REBUILD_RESTORE)
+			differs = !are_equal(item->object, object);
+		n_matched += item && item->action == REBUILD_RESTORE;
 	}
-	return is_same;
+	for (size_t i = 0; i < r->n_items; i++)
+		n_missing += r->items[i].action == REBUILD_RESTORE;
+	return differs || (n_matched < n_missing && !unpack_key(later, "is_partial"));
+}
+
+/* Returns the newest point of @repository if that is a configuration on another target that supersedes the rebuild's,
+ * or that is later and unreadable. */
+static struct archive_point *find_successor(const struct rebuild *r, struct archive_repository *repository)
+{
+	const struct repository_key *key = &repository->source.key, *own = &r->request.source.key;
+	struct opened_point opened;
+	bool is_successor;
+
+	if (strcmp(key->uuid, own->uuid) != 0 || strcmp(key->target, own->target) == 0)
+		return nullptr;
+	archive_list(r->archive, repository);
+	if (repository->n_points == 0 || repository->points->time <= r->archive->configured)
+		return nullptr;
+	is_successor =
+		archive_read(r->archive, repository->points, &opened) < 0 || supersedes(r, opened.definition.root);
+	point_close(&opened);
+	return is_successor ? repository->points : nullptr;
 }
 
 void newest_check_configuration(struct rebuild *r)
 {
-	struct archive_point *newest =
-		archive_choose(r->archive, r->request.source.key.uuid, &(struct archive_doubt){});
-	const char *target = newest ? newest->repository->source.key.target : "";
+	const struct archive_point *newest = nullptr;
 	struct rebuild_item *item;
-	struct opened_point other;
 	char time[TIME_BYTES];
-	bool is_same;
+	const char *target;
 
-	if (r->request.stack[0] || !newest || newest->time <= r->archive->configured ||
-	    strcmp(target, r->request.source.key.target) == 0)
+	for (size_t i = 0; i < r->archive->n_repositories && !r->request.stack[0]; i++) {
+		const struct archive_point *point = find_successor(r, &r->archive->repositories[i]);
+
+		if (point && (!newest || point->time > newest->time))
+			newest = point;
+	}
+	if (!newest)
 		return;
-	is_same = archive_read(r->archive, newest, &other) == 0 && have_same_objects(&r->configuration, &other);
-	point_close(&other);
-	if (is_same)
-		return;
+	target = newest->repository->source.key.target;
 	item = add_item(r, resource_key("site", "configuration"),
 			r->request.accept_loss ? REBUILD_RESTORE : REBUILD_BLOCKED);
 	item->point.time = r->archive->configured;
 	clock_format(newest->time, time, sizeof time);
 	(void)snprintf(item->reason, sizeof item->reason,
-		       "backup-target '%s' has a newer one, of %s; use kedge site rebuild %s", target, time, target);
+		       "backup-target '%s' has a newer one, of %s; first use kedge site rebuild %s", target, time,
+		       target);
 }

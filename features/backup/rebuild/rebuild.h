@@ -90,6 +90,8 @@ void survey_close(struct rebuild *r);
 
 /* [loop] Returns whether this cluster has the object or the boot file @key. */
 bool survey_exists(struct store *store, const struct resource_key *key);
+/* The same on the task's thread. */
+bool survey_is_present(const struct rebuild *r, struct resource_key *key);
 /* [loop] Returns whether the subnet of the network @item overlaps a managed network of this cluster. With @by_number,
  * an equal network number also counts. */
 bool survey_has_clash(struct store *store, const struct rebuild_item *item, bool by_number);

@@ -126,6 +126,16 @@ bool survey_exists(struct store *store, const struct resource_key *key)
 	return store_project_of(store, key->kind, key->name, found);
 }
 
+static int exists_cb(struct task *t, void *key)
+{
+	return survey_exists(t->backups->config.store, key) ? CALL_YES : 0;
+}
+
+bool survey_is_present(const struct rebuild *r, struct resource_key *key)
+{
+	return task_call(r->task, exists_cb, key) == CALL_YES;
+}
+
 /* Returns whether a different VM or volume has the name of @item, such as a blank VM that was applied before the
  * rebuild. A volume that was restored from a backup does not count as different, although it has a new ID. */
 static bool is_name_taken(struct store *store, const struct rebuild_item *item)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A site without guests that backs up to directories, and the empty cluster that replaces it."""
+import contextlib
 import pathlib
 import sys
 import unittest
@@ -80,3 +81,13 @@ def replace(case: unittest.TestCase, site: Site, target: dict[str, str],
 
 def contents(c: harness.Cluster) -> dict[str, str]:
     return {name: two_sites.stamp_of(c, name) for name in two_sites.volumes(c)}
+
+
+def check_secret(c: harness.Cluster, name: str, value: str) -> None:
+    """Waits, because a node's database file lags behind its state."""
+    def is_stored() -> bool:
+        with contextlib.suppress(TypeError):  # no row yet
+            return bool(two_sites.has_secret(c, name, value))
+        return False
+
+    c.wait_for(is_stored, 30, f"the secret {name} is '{value}'")

@@ -132,7 +132,18 @@ class Targets(Case):
         self.assertIn("use kedge site rebuild cloud", new.refusal(1, *REBUILD, timeout=300).stderr)
         self.assertEqual(plan(new)["configuration"]["action"], "blocked")
         run(new, "site", "rebuild", "cloud", "--yes")
-        self.assertTrue(two_sites.has_secret(new, "pin", "new"))
+        lost_site.check_secret(new, "pin", "new")
+
+    def test_a_later_partial_configuration_supersedes_nothing(self) -> None:
+        site = self.site
+        site.define("erp", "erp.root")
+        site.apply({"kind": "secret", "name": "pin", "value": "new"},
+                   {"kind": "backup-policy", "name": "erp", "target": "cloud", "vms": ["erp"]})
+        site.back_up("nas", CONFIGURATION)
+        site.back_up("cloud", "erp", CONFIGURATION)
+        new = lost_site.replace(self, site, self.nas)
+        run(new, *REBUILD)
+        lost_site.check_secret(new, "pin", "new")
 
     def test_a_target_may_have_another_name(self) -> None:
         """The former name leads nowhere, and another target has a later copy of the same configuration."""
