@@ -115,12 +115,11 @@ static const struct field fields[] = {
 	 TEXT(window), .in_specs = true, .is_column = true, .example = "22:00-06:00"},
 	{"bandwidth", "bytes per second for each backup; 0 means unlimited", SIZE(bandwidth), .max = 1ULL << 40,
 	 .preset = "0", .in_specs = true},
-	/* False cannot mean "never": earlier releases stored and exported it for every policy that omitted the field.
-	 */
+	/* False cannot mean "never": earlier releases stored it for every policy that omitted the field. */
 	{"freeze",
 	 "insist on a freeze: also use VSS on Windows, freeze at intervals below a minute, and raise an alert if the "
 	 "guest has no agent; other guests are frozen without it",
-	 BOOL(freeze), .preset = "false", .in_specs = true},
+	 BOOL(freeze), .shows_default = true, .preset = "false", .in_specs = true},
 	{"crash-consistent",
 	 "do not freeze or flush guests, and so leave out what they have not yet written to their disks",
 	 BOOL(crash_consistent), .preset = "false", .in_specs = true, .level = FEATURE_DEFAULT_FREEZE},
