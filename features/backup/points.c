@@ -5,6 +5,7 @@
 #include "features/snapshots/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
+#include "store/vms/condition.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -541,6 +542,23 @@ static void pack_result(const struct search *s, struct pack *p)
 	pack_end(p);
 }
 
+/* Fails if the volume @source has become a VM's disk, which ends its own points. */
+static int check_not_disk_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct backup_source *source = arg;
+	struct subject subject;
+
+	if (subject_kind(source->key.uuid) != SUBJECT_VOLUME ||
+	    !subject_find(config->store, config->node, source->vm, source->key.uuid, &subject) ||
+	    store_volume_condition(config->store, subject.disks) != VOLUME_IS_DISK)
+		return 0;
+	return err_set(&t->error, PROTO_E_CONFLICT,
+		       "%s is now a disk of VM '%s', whose points have its newer data; restore that VM with --as NAME, "
+		       "or choose an earlier point by its time or ID (kedge backup ls %s)",
+		       source->vm, subject.disks->vm, source->vm);
+}
+
 void points_run(struct task *t)
 {
 	struct search *s = xcalloc(1, sizeof *s);
@@ -554,6 +572,8 @@ void points_run(struct task *t)
 		rc = err_set(&t->error, PROTO_E_CONFLICT, "%s", s->warnings[0].text);
 	if (rc == 0 && t->query.at[0])
 		rc = select_point(s, &t->error);
+	if (rc == 0 && strcmp(t->query.at, BACKUP_LATEST) == 0 && s->found.points)
+		rc = task_call(t, check_not_disk_cb, &s->found.sources[s->found.points->source]);
 	s->descriptions = xcalloc(s->found.n_sources + 1, sizeof *s->descriptions);
 	if (rc == 0 && !t->query.at[0])
 		describe_volumes(s);

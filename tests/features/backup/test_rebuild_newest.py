@@ -122,6 +122,20 @@ class Targets(Case):
         run(new, "restore", "erp", "--as", "copy")
         self.assertEqual(contents(new)["copy.root"], "new")
 
+    def test_a_volume_that_became_a_disk_has_no_latest_point(self) -> None:
+        site = self.site
+        site.define("db", "db.root", "db.data")
+        site.move("db.data", None)
+        self.write("old", "db.data")
+        site.back_up("nas", "volume:db.data")
+        self.write("new", "db.data")
+        site.move("db.data", "db")
+        site.back_up("nas", "db")
+        self.assertIn("a disk of VM 'db'", site.c.refusal(1, "restore", "volume:db.data", "--as", "copy").stderr)
+        (point,) = site.c.kedge(1, "backup", "ls", "volume:db.data")["points"]
+        run(site.c, "restore", "volume:db.data@" + point["id"], "--as", "copy")
+        self.assertEqual(contents(site.c)["copy"], "old")
+
     def test_an_abandoned_configuration_is_refused(self) -> None:
         site = self.site
         site.apply({"kind": "secret", "name": "pin", "value": "old"})
