@@ -22,7 +22,9 @@ VPN = [{"kind": "network", "name": "back", "managed": True},
        {"kind": "vpn", "name": "sample", "network": "back", "secret": "sample",
         "peers": [{"name": "office", "public-key": "A" * 43 + "=", "endpoint": "127.0.0.1:9",
                    "subnets": ["198.18.0.0/24"]}]}]
-NEW_DEFAULTS = ("spec.hold-unusual is True, not False",)  # as in the upgrade notes
+# As in the upgrade notes
+NEW_DEFAULTS = ("spec.hold-unusual is True, not False", "spec.verify-percent is 25, not 5",
+                "spec.flap-limit is 3, not 0", ".shutdown-timeout is missing")
 
 
 def text_of(documents):
