@@ -2,7 +2,6 @@
  * The records of unreliable nodes and of their outages: their commands and their query. */
 #include "store/cluster/unreliable.h"
 
-#include "base/features.h"
 #include "store/internal.h"
 #include "store/history/interruptions.h"
 
