@@ -28,8 +28,11 @@ int backup_names_snapshot(const struct args *where, const char *vm, const char *
 	const struct msgpack_object *point;
 	struct rpc_answer all = {0};
 	char name[NAME_BYTES_MAX];
-	int rc = time_may_be_name(at) ? call_points(where, vm, NULL, &all, e) : 0;
+	int rc;
 
+	if (!at || !time_may_be_name(at))
+		return 0;
+	rc = call_points(where, vm, NULL, &all, e);
 	for (size_t i = 0; (point = unpack_at(unpack_key(all.result, "points"), i)); i++)
 		*ret |= strcmp(text_of(point, "snapshot", name, sizeof name), at) == 0;
 	rpc_free(&all);

@@ -78,7 +78,8 @@ class Typed(harness.ClusterCase):
             master, slave = pty.openpty()
             self.addCleanup(os.close, master)
             self.addCleanup(os.close, slave)
-            return subprocess.run([KEDGE, "--dir", self.c.node(1).dir, "snapshot", "rollback", "saved", at, "--dry-run"],
+            return subprocess.run([KEDGE, "--dir", self.c.node(1).dir, "snapshot", "rollback", "saved", at,
+                                   "--dry-run"],
                                   stdout=slave, stderr=subprocess.PIPE, text=True, env={**os.environ, "TZ": zone},
                                   check=False, timeout=60)
 
