@@ -45,7 +45,7 @@ PERMANENT = re.compile(r"(raft|log|audit|metrics)/|state\.db|run/fetch\.sock|poo
                        r"(started|pki/(keyring|trust|web\.(crt|key))|.*volumes/\.(spare|snapshots-owner))$")
 # Tables that keep a bounded history.
 HISTORY = {"events", "jobs", "sessions", "answers", "tokens", "certificates", "windows", "guests", "interruptions",
-           "interruption_counts", "interruption_notes", "downtime", "guest_labels", "replacements"}
+           "interruption_counts", "interruption_notes", "downtime", "guest_labels", "replacements", "unreliable_nodes"}
 # Resources that describe the last operation of their kind.
 LAST_OPERATION = ("encryption-rewrap", "power")
 # On the target, these belong to the cluster itself.
