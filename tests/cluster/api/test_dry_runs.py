@@ -338,7 +338,7 @@ class Backups(Case):
         self.accepted("snapshot rm web one", "erase snapshot one")
 
         closed = (time.gmtime().tm_hour + 12) % 24  # so that the policy itself does nothing
-        c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas",
+        c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas", "include": ["none"],
                                       "keep": {"last": 1}, "window": "%02d:00-%02d:01" % (closed, closed)}))
         self.accepted("backup prune web", "warning backup web")
         expired = {"warning backup web", *("erase point " + point for point in points[1:3])}
