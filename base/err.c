@@ -105,6 +105,58 @@ int err_within(struct err *e, int code, const char *fmt, ...)
 	return err_field(e, code, "%s%s%s", outer, outer[0] && e->keys.field[0] ? "." : "", e->keys.field);
 }
 
+/* Appends the advice to the text. The cause is shortened if both do not fit, because the user acts on the advice. */
+KEDGE_PRINTF(3, 0) static void add_remedy(struct err *e, const struct err_remedy *remedy, const char *fmt, va_list ap)
+{
+	char advice[sizeof e->text / 2], cause[sizeof e->text];
+
+	(void)vsnprintf(advice, sizeof advice, fmt, ap);
+	make_one_line(advice);
+	memcpy(cause, e->text, sizeof cause);
+	text_shorten(e->text, sizeof e->text - strlen(advice), cause);
+	memcpy(e->text + strlen(e->text), advice, strlen(advice) + 1);
+	e->keys.remedy = *remedy;
+	e->keys.advice_bytes = (uint32_t)strlen(advice);
+}
+
+int err_remedy(struct err *e, int code, const struct err_remedy *remedy, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	if (e && code)
+		add_remedy(e, remedy, fmt, ap);
+	va_end(ap);
+	return code;
+}
+
+int err_suggest(struct err *e, int code, const char *method, const char *name, const char *fmt, ...)
+{
+	struct err_remedy remedy = {0};
+	va_list ap;
+
+	text_fit(remedy.method, sizeof remedy.method, method);
+	text_fit(remedy.name, sizeof remedy.name, name ? name : "");
+	va_start(ap, fmt);
+	if (e && code)
+		add_remedy(e, &remedy, fmt, ap);
+	va_end(ap);
+	return code;
+}
+
+int err_needs_consent(struct err *e, int code, const char *param, const char *fmt, ...)
+{
+	struct err_remedy remedy = {0};
+	va_list ap;
+
+	text_fit(remedy.param, sizeof remedy.param, param);
+	va_start(ap, fmt);
+	if (e && code)
+		add_remedy(e, &remedy, fmt, ap);
+	va_end(ap);
+	return code;
+}
+
 bool err_is(const struct err *e, const char *detail)
 {
 	return strcmp(e->keys.detail, detail) == 0;

@@ -35,11 +35,13 @@ enum proto_error {
 #define DETAIL_POLICY         "policy"         /* a policy denies the object */
 #define DETAIL_UNKNOWN_KIND   "unknown-kind"   /* this release has no such kind */
 #define DETAIL_ENCRYPTION_OFF "encryption-off" /* the request requires encryption at rest */
+#define DETAIL_ADDRESS_TAKEN  "address-taken"  /* another object or host has the IP address */
 
 struct msgpack_object;
 struct pack;
 
-/* [any] Pack the map {code, symbol, text, detail, field}, with line if there is one. @keys may be NULL. */
+/* [any] Pack the map {code, symbol, text, detail, field}, with line, cause and remedy if @keys has them. @keys may be
+ * NULL. */
 void proto_error_pack(struct pack *p, int code, const char *text, const struct err_keys *keys);
 
 /* [any] Set @e, which may be NULL, from such a map, and return the code. */
