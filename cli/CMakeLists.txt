@@ -13,7 +13,7 @@ kedge_library(cli SOURCES
   objects/edit.c objects/events.c objects/get.c objects/job.c objects/kinds.c objects/merge.c objects/network.c
   objects/project.c objects/set.c objects/show.c
   output/confirm.c output/csv.c output/details.c output/explain.c output/help.c output/manual.c output/markdown.c
-  output/times.c output/transfer.c output/wording.c
+  output/result_columns.c output/result_table.c output/times.c output/transfer.c output/wording.c
   vms/cdrom.c vms/console.c vms/create.c vms/exec.c vms/exec_repair.c vms/exec_session.c vms/guest_files.c vms/inside.c
   vms/logs.c vms/move.c vms/screen.c vms/screenshot.c vms/shutdown.c vms/ssh.c vms/vm_items.c
   volumes/convert_image.c volumes/download.c volumes/erasure.c volumes/image.c volumes/source.c volumes/volume.c

@@ -19,7 +19,7 @@ kedge_library(api SOURCES
   requests/authorize.c requests/ctl.c requests/ctl_conn.c requests/ctl_files.c requests/ctl_handover.c
   requests/ctl_peer.c requests/ctl_response.c requests/ctl_submit.c requests/ctl_work.c requests/disk_stream.c
   requests/dry_run.c requests/method_check.c requests/method_table.c requests/methods.c requests/params.c
-  requests/principal.c requests/scope.c
+  requests/principal.c requests/results.c requests/scope.c
   standby/checks.c standby/checks_files.c standby/promise.c standby/routers.c
   vms/attachments.c vms/firewall.c vms/health_check.c vms/holds.c vms/home.c vms/hotplug.c vms/macs.c vms/migration.c vms/network_view.c vms/networks.c vms/nic_options.c
   vms/passthrough.c vms/placement.c vms/placement_admission.c vms/platform.c vms/qos.c vms/restart.c vms/screen.c

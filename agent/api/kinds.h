@@ -77,6 +77,7 @@ struct kind_ops {
 	void (*redact)(struct api *api, void *spec);
 	/* Pack the live status as one map. NULL: the stored status is shown. */
 	void (*status)(struct api *api, const char *name, struct pack *p);
+	const struct result *status_result; /* the table of the live or stored status, named KINDStatus */
 	/* Append every input of @status that is not in the store, or nothing if unknown. Lets lists use a cache. */
 	void (*live)(struct api *api, const char *name, struct buf *ret);
 	/* [any] For a rebuild that keeps the status @old, which may be NULL: pack one with which nothing runs again,

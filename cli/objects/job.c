@@ -3,6 +3,7 @@
 #include "cli/objects/job.h"
 
 #include "cli/client/follow.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -31,32 +32,17 @@ static const char *detail_of(const struct msgpack_object *job, char *ret, size_t
 	return ret;
 }
 
+static void add_detail(struct table *t, const char *, const struct msgpack_object *job)
+{
+	char text[NAME_BYTES_MAX];
+
+	table_cell(t, "%s", detail_of(job, text, sizeof text));
+}
+
 int command_job_ls(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"JOB", "KIND", "OBJECT", "STATE", "NODE", "ATTEMPT", "DETAIL"};
-	static const char *const keys[] = {"id", "kind", "object", "state", "node"};
-	struct rpc_answer answer = {0};
-	int rc = ask_and_maybe_print(args, "job.list", &answer, e);
-	const struct msgpack_object *jobs = unpack_key(answer.result, "jobs");
-	char text[NAME_BYTES_MAX];
-	struct table t;
-
-	if (rc > 0 && unpack_count(jobs) == 0) {
-		(void)printf("no jobs\n");
-	} else if (rc > 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; i < unpack_count(jobs); i++) {
-			const struct msgpack_object *job = unpack_at(jobs, i);
-
-			for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-				table_cell(&t, "%s", *text_of(job, keys[k], text, sizeof text) ? text : "-");
-			table_cell(&t, "%llu", (unsigned long long)number_of(job, "attempt"));
-			table_cell(&t, "%s", detail_of(job, text, sizeof text));
-		}
-		table_print(&t, "");
-	}
-	rpc_free(&answer);
-	return rc < 0 ? rc : 0;
+	return ask_and_list(args, "job.list", nullptr,
+			    &(struct result_view){"jobs", "Job", "no jobs", .add_own_cell = add_detail}, e);
 }
 
 int command_job_show(const struct args *args, struct err *e)

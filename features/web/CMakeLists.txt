@@ -1,7 +1,7 @@
 pkg_check_modules(WEBSOCKETS REQUIRED IMPORTED_TARGET libwebsockets>=4.1.6)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
 # The library has no I/O, for the fuzzer.
-kedge_library(web SOURCES input.c openapi.c openapi_results.c results_cluster.c results_vms.c routes.c schema.c
+kedge_library(web SOURCES input.c openapi.c openapi_results.c routes.c schema.c
   LINK kedge_resource_files PkgConfig::JSON PkgConfig::OPENSSL)
 kedge_program(kedge-web SOURCES compose.c conn.c console.c feed.c files.c link.c main.c overflow.c request.c rest.c support.c tls.c
   upload.c LINK kedge_web kedge_compose kedge_support PkgConfig::WEBSOCKETS PkgConfig::ZLIB)

@@ -2,8 +2,6 @@
  * The OpenAPI document, generated from the route table. It is of version 3.0, which more tools read than 3.1. */
 #include "features/web/routes.h"
 
-#include "features/web/results.h"
-
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,8 +14,10 @@ static const char fixed_schemas[] =
 	"{'Error': {'type': 'object', 'required': ['error'], 'properties': {'error': {'type': 'object',"
 	"  'required': ['code', 'symbol', 'text'], 'properties': {'code': {'type': 'integer'},"
 	"  'symbol': {'type': 'string'}, 'text': {'type': 'string'}, 'detail': {'type': ['string', 'null']},"
-	"  'field': {'type': ['string', 'null']}, 'line': {'type': 'integer'}}}}},"
-	" 'Result': {'type': 'object', 'description': 'The result of the method, as in docs/internals/wire.md'},"
+	"  'field': {'type': ['string', 'null']}, 'line': {'type': 'integer'}, 'cause': {'type': 'string'},"
+	"  'remedy': {'type': 'object', 'required': ['method', 'params'], 'properties':"
+	"  {'method': {'type': ['string', 'null']}, 'params': {'type': 'object'}}}}}}},"
+	" 'Result': {'type': 'object', 'description': 'An empty result'},"
 	" 'Events': {'type': 'object', 'required': ['events'], 'properties': {'events': {'type': 'array', 'items':"
 	"  {'type': 'object', 'required': ['id', 'time', 'kind', 'object', 'text'], 'properties':"
 	"  {'id': {'type': 'integer'}, 'time': {'type': 'string', 'format': 'date-time'}, 'kind': {'type': 'string'},"
@@ -142,6 +142,8 @@ static void set_component(json_t *schemas, const struct kind *k, const char *suf
 {
 	json_t *name = camel("", k->name, suffix);
 
+	if (json_object_get(schemas, json_string_value(name)))
+		check_failed(__FILE__, __LINE__, json_string_value(name)); /* a result has this name */
 	set(schemas, json_string_value(name), schema);
 	json_decref(name);
 }
@@ -194,7 +196,7 @@ static json_t *components(const struct routes *routes)
 	for (char *quote = text; (quote = strchr(quote, '\''));)
 		*quote = '"';
 	schemas = json_loads(text, 0, NULL);
-	results_add_schemas(schemas);
+	results_add_schemas(routes, schemas);
 	for (size_t i = 0; kind_at(i); i++)
 		add_kind_schemas(schemas, kind_at(i), json_object_get(specs, kind_at(i)->name));
 	json_decref(specs);
@@ -322,7 +324,7 @@ static json_t *request_content(const struct route *r)
 
 static json_t *response_content(const struct route *r)
 {
-	const char *result = results_name_of(member_text(r->method, "name"));
+	const char *result = member_text(r->method, "result");
 
 	switch (r->type) {
 	case ROUTE_LIST:
@@ -341,7 +343,7 @@ static json_t *response_content(const struct route *r)
 	case ROUTE_LOGIN:
 		return content(JSON, reference("Session", ""));
 	default:
-		return content(JSON, reference(result ? result : "Result", ""));
+		return content(JSON, reference(result[0] ? result : "Result", ""));
 	}
 }
 

@@ -1,13 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The OpenAPI schemas of results. They allow further keys, because later releases add some. */
-#include "features/web/results.h"
-
-#include "proto/resource/resource.h"
-
-#include <ctype.h>
-#include <string.h>
-
-static json_t *result_schema(const struct result *r);
+ * Completes the schemas of results, which kedged sends, with the fields that results repeat from a kind's table. */
+#include "features/web/routes.h"
 
 static void set(json_t *object, const char *key, json_t *value)
 {
@@ -37,22 +30,15 @@ static json_t *map_of_strings(void)
 static json_t *or_null(json_t *schema)
 {
 	set(schema, "nullable", json_true());
-	if (json_object_get(schema, "enum"))
-		CHECK(json_array_append_new(json_object_get(schema, "enum"), json_null()) == 0);
 	return schema;
 }
 
-/* OpenAPI 3.0 ignores the siblings of a reference. */
 static json_t *described(json_t *schema, const char *help)
 {
-	if (help && json_object_get(schema, "$ref"))
-		schema = json_pack("{s[o]}", "allOf", schema);
 	if (help)
 		set(schema, "description", json_string(help));
 	return schema;
 }
-
-/* ---- the fields of a kind, as note_show() packs them ---- */
 
 static json_t *field_schema(const struct field *f);
 
@@ -87,6 +73,7 @@ static json_t *field_schema(const struct field *f)
 	}
 }
 
+/* Adds the fields of @k that note_show() packs. */
 static void add_noted_fields(const struct kind *k, json_t *properties)
 {
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
@@ -102,103 +89,35 @@ static void add_noted_fields(const struct kind *k, json_t *properties)
 	}
 }
 
-/* ---- the table ---- */
-
-static bool is_word(const char *text, size_t n, const char *word)
+/* Adds the noted fields to each schema at or below @schema that names a kind. */
+static void add_kinds(json_t *schema)
 {
-	return strlen(word) == n && strncmp(text, word, n) == 0;
+	const char *kind = json_string_value(json_object_get(schema, "x-kedge-kind"));
+
+	for (void *it = json_object_iter(schema); it; it = json_object_iter_next(schema, it))
+		add_kinds(json_object_iter_value(it));
+	if (kind)
+		add_noted_fields(kind_named(kind), json_object_get(schema, "properties"));
 }
 
-static bool cut_suffix(const char *text, size_t *n, const char *suffix)
+void results_add_schemas(const struct routes *routes, json_t *schemas)
 {
-	size_t length = strlen(suffix);
+	json_t *results = json_loads(member_text(routes->description, "results"), 0, nullptr);
+	const json_t *methods = json_object_get(json_object_get(routes->description, "api"), "methods");
 
-	if (*n < length || strncmp(text + *n - length, suffix, length) != 0)
-		return false;
-	*n -= length;
-	return true;
-}
+	add_kinds(results);
+	for (size_t i = 0; i < json_array_size(methods); i++) {
+		const json_t *method = json_array_get(methods, i);
+		json_t *result = json_object_get(results, member_text(method, "result"));
 
-static const struct result *const tables[] = {results_cluster, results_vms};
-
-static const struct result *result_named(const char *name, size_t n)
-{
-	const struct result *found = NULL;
-
-	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
-		for (const struct result *r = tables[i]; r->name; r++)
-			if (is_word(name, n, r->name))
-				found = r;
-	CHECK(found != NULL);
-	return found;
-}
-
-static json_t *enumeration(const char *values, size_t n)
-{
-	json_t *list = json_array();
-
-	for (size_t at = 0, length; at < n; at += length + 1) {
-		length = strcspn(values + at, "|[");
-		CHECK(json_array_append_new(list, json_stringn(values + at, length)) == 0);
+		if (result && !method_is_change(method))
+			set(json_object_get(result, "properties"), "outdated",
+			    described(typed("boolean"), "read from a node that has no lease, or is catching up"));
 	}
-	return json_pack("{ss so}", "type", "string", "enum", list);
-}
-
-static json_t *type_schema(const char *type, size_t n)
-{
-	if (cut_suffix(type, &n, "|null")) /* a reference cannot be nullable */
-		return or_null(isupper((unsigned char)type[0]) ? result_schema(result_named(type, n))
-							       : type_schema(type, n));
-	if (cut_suffix(type, &n, "[]"))
-		return array_of(type_schema(type, n));
-	if (isupper((unsigned char)type[0]))
-		return json_pack("{ss+}", "$ref", "#/components/schemas/", result_named(type, n)->name);
-	if (memchr(type, '|', n))
-		return enumeration(type, n);
-	if (is_word(type, n, "time"))
-		return formatted("string", "date-time");
-	if (is_word(type, n, "integer") || is_word(type, n, "uint64"))
-		return formatted("integer", type[0] == 'u' ? "uint64" : "int64");
-	return is_word(type, n, "map") ? map_of_strings() : json_pack("{ss%}", "type", type, n);
-}
-
-static json_t *result_schema(const struct result *r)
-{
-	json_t *properties = json_object(), *required = json_array();
-
-	for (const struct result_key *key = r->keys; key->name; key++) {
-		size_t n = strlen(key->name);
-
-		if (!cut_suffix(key->name, &n, "?"))
-			CHECK(json_array_append_new(required, json_string(key->name)) == 0);
-		CHECK(json_object_setn_new(properties, key->name, n,
-					   described(type_schema(key->type, strlen(key->type)), key->help)) == 0);
+	(void)json_object_update(schemas, results);
+	json_decref(results);
+	if (!json_object_get(schemas, "Resource")) { /* INTERIM */
+		set(schemas, "Resource", json_pack("{ss s{}}", "type", "object", "properties"));
+		set(schemas, "ResourceList", json_pack("{ss s{}}", "type", "object", "properties"));
 	}
-	if (r->kind)
-		add_noted_fields(kind_named(r->kind), properties);
-	return json_pack("{ss so so}", "type", "object", "required", required, "properties", properties);
-}
-
-void results_add_schemas(json_t *schemas)
-{
-	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
-		for (const struct result *r = tables[i]; r->name; r++)
-			set(schemas, r->name, result_schema(r));
-}
-
-static bool has_word(const char *words, const char *word)
-{
-	for (const char *at = words; at && *at; at += strcspn(at, " "), at += strspn(at, " "))
-		if (is_word(at, strcspn(at, " "), word))
-			return true;
-	return false;
-}
-
-const char *results_name_of(const char *method)
-{
-	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
-		for (const struct result *r = tables[i]; r->name; r++)
-			if (has_word(r->methods, method))
-				return r->name;
-	return NULL;
 }

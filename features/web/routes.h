@@ -92,6 +92,9 @@ bool param_is_implicit(const json_t *param);
 json_t *schema_of_kinds(void);
 json_t *schema_document(const struct routes *routes);
 
+/* openapi_results.c: add the schema of each result to @schemas. */
+void results_add_schemas(const struct routes *routes, json_t *schemas);
+
 /* openapi.c */
 json_t *openapi_document(const struct routes *routes);
 

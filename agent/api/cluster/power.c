@@ -12,9 +12,9 @@
 
 #define SHUTDOWN_SEC_USUAL 300
 
-#define CONFIRM "confirm", PARAM_BOOLEAN, "must be true", .required = true
-#define FORCE   "force", PARAM_BOOLEAN, .help = "proceed although VMs, exports or the quorum are interrupted"
-#define EACH    "deadline_sec", PARAM_INTEGER, .help = "the time for each node to be drained, back and in sync (3600)"
+#define CONFIRM   "confirm", PARAM_BOOLEAN, "must be true", .required = true
+#define FORCE     "force", PARAM_BOOLEAN, .help = "proceed although VMs, exports or the quorum are interrupted"
+#define EACH_NODE "deadline_sec", PARAM_INTEGER, .help = "the time for each node to be drained, back and in sync (3600)"
 
 const struct param params_site_shutdown[] = {
 	{CONFIRM},
@@ -27,14 +27,14 @@ const struct param params_site_shutdown[] = {
 const struct param params_site_reboot[] = {
 	{CONFIRM},
 	{FORCE},
-	{EACH},
+	{EACH_NODE},
 	{0},
 };
 
 const struct param params_node_reboot[] = {
 	{"name", PARAM_STRING, "the node's name", .required = true},
 	{FORCE},
-	{EACH},
+	{EACH_NODE},
 	{0},
 };
 

@@ -45,16 +45,19 @@ static int find_job(struct api *api, const struct msgpack_object *params, struct
 					      : err_set(e, PROTO_E_NOT_FOUND, "job '%s' not found (kedge job ls)", id);
 }
 
+#define S struct job_reference
+static const struct result_key job_id_keys[] = {
+	{"id", RESULT_STRING, FROM(id), .help = "of the job"},
+	{0},
+};
+#undef S
+const struct result job_id_result = {"JobId", job_id_keys};
+
 /* Adds a command about the job @id, which is also the method's result. */
 static void add_command(struct change *c, const char *id, const struct message_type *type, const void *body)
 {
-	struct pack p = {.out = &c->result};
-
-	message_encode(type, body, &c->bodies);
-	c->n_bodies++;
-	pack_map(&p);
-	pack_kv_str(&p, "id", id);
-	pack_end(&p);
+	change_add(c, type, body);
+	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 }
 
 bool jobs_summarize_url(const char *url, char ret[JOB_TEXT_BYTES_MAX])
@@ -127,82 +130,100 @@ int method_image_download(struct api *api, const struct msgpack_object *params, 
 	return 0;
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
-
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
-
-static void pack_progress(const struct job_progress *progress, struct pack *p)
-{
-	pack_kv_u64(p, "done_bytes", progress->done);
-	if (progress->total)
-		pack_kv_u64(p, "total_bytes", progress->total);
-	if (progress->point_time)
-		pack_time(p, "point_time", progress->point_time);
-	if (progress->waiting[0])
-		pack_kv_str(p, "waiting", progress->waiting);
-}
-
-static void pack_job(struct api *api, const struct store_job *job, struct pack *p)
-{
-	const struct job_progress *progress = jobs_progress(api->jobs, job);
-	const char *text = job->error[0] ? job->error : NULL;
+struct job_row {
+	const struct store_job *job;
+	const struct job_progress *progress;
+	const char *state, *error, *warning, *result;
 	struct store_node node;
+	char project[NAME_BYTES_MAX];
+	usec_t next_attempt;
+};
 
-	pack_map(p);
-	pack_kv_str(p, "id", job->id);
-	pack_kv_str(p, "kind", job->kind);
-	pack_kv_str(p, "object", job->object);
-	scope_pack_project(api, "job", job->id, p);
-	pack_kv_str(p, "summary", job->summary);
-	pack_kv_str(p, "state", store_job_state_name(job->state));
-	pack_kv_str(p, "node", store_node(api->store, job->node, &node) ? node.name : NULL);
-	pack_kv_u64(p, "attempt", job->attempt);
-	if (progress)
-		pack_progress(progress, p);
-	pack_kv_str(p, "error", job->state == JOB_SUCCEEDED ? NULL : text);
-	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED && store_job_is_backup(job->kind) ? text : NULL);
-	if (job->state == JOB_SUCCEEDED && text && !store_job_is_backup(job->kind))
-		pack_kv_str(p, "result", text);
-	pack_kv_str(p, "actor", job->actor);
-	pack_time(p, "created", job->created);
-	pack_time(p, "updated", job->updated);
-	pack_time(p, "next_attempt", job->state == JOB_PENDING ? job_due(job) : 0);
-	pack_end(p);
+#define S struct job_row
+static const struct result_key job_keys[] = {
+	{"id", RESULT_STRING, VIA(job, id), COLUMN(1, "JOB")},
+	{"kind", RESULT_STRING, VIA(job, kind), COLUMN(2, "KIND")},
+	{"object", RESULT_STRING, VIA(job, object), COLUMN(3, "OBJECT")},
+	{"project", RESULT_STRING | OR_NULL, FROM(project)},
+	{"summary", RESULT_STRING, VIA(job, summary)},
+	{"state", RESULT_STRING, FROM(state), .values = "pending|running|succeeded|failed|cancelled",
+	 COLUMN(4, "STATE")},
+	{"node", RESULT_STRING | OR_NULL, FROM(node.name), COLUMN(5, "NODE")},
+	{"attempt", RESULT_INTEGER, VIA(job, attempt), COLUMN(6, "ATTEMPT")},
+	{"done_bytes", RESULT_INTEGER, VIA(progress, done), WHEN(progress)},
+	{"total_bytes", RESULT_INTEGER | OR_ABSENT, VIA(progress, total)},
+	{"point_time", RESULT_TIME | OR_ABSENT, VIA(progress, point_time), .help = "of a backup or snapshot"},
+	{"waiting", RESULT_STRING | OR_ABSENT, VIA(progress, waiting), .help = "what it waits for"},
+	{"error", RESULT_STRING | OR_NULL, FROM(error), COLUMN(7, "DETAIL", COLUMN_OWN)},
+	{"warning", RESULT_STRING | OR_NULL, FROM(warning), .help = "of a backup job that has succeeded"},
+	{"result", RESULT_STRING | OR_ABSENT, FROM(result), .help = "of another job that has succeeded"},
+	{"actor", RESULT_STRING, VIA(job, actor)},
+	{"created", RESULT_TIME | OR_NULL, VIA(job, created)},
+	{"updated", RESULT_TIME | OR_NULL, VIA(job, updated)},
+	{"next_attempt", RESULT_TIME | OR_NULL, FROM(next_attempt)},
+	{0},
+};
+#undef S
+static const struct result job_result = {"Job", job_keys};
+
+static const struct result_key job_details_keys[] = {{"job", RESULT_OBJECT, .of = &job_result}, {0}};
+const struct result job_details_result = {"JobDetails", job_details_keys};
+
+static struct job_row describe_job(struct api *api, const struct store_job *job)
+{
+	struct job_row row = {.job = job,
+			      .progress = jobs_progress(api->jobs, job),
+			      .state = store_job_state_name(job->state),
+			      .next_attempt = job->state == JOB_PENDING ? job_due(job) : 0};
+
+	if (job->state != JOB_SUCCEEDED)
+		row.error = job->error;
+	else if (store_job_is_backup(job->kind))
+		row.warning = job->error;
+	else
+		row.result = job->error;
+	if (!store_node(api->store, job->node, &row.node))
+		row.node.name[0] = '\0';
+	(void)store_project_of(api->store, "job", job->id, row.project);
+	return row;
 }
 
-int method_job_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+static void put_jobs(const void *row, struct result_out *out)
 {
+	struct api *api = (struct api *)row;
 	size_t n;
 	const struct store_job *jobs = jobs_all(api->jobs, &n);
 
-	(void)params;
-	(void)e;
-	pack_map(out);
-	pack_key(out, "jobs");
-	pack_array(out);
 	for (size_t i = 0; i < n; i++)
-		if (scope_shows(api, api->caller, "job", jobs[i].id))
-			pack_job(api, &jobs[i], out);
-	pack_end(out);
-	pack_end(out);
+		if (scope_shows(api, api->caller, "job", jobs[i].id)) {
+			struct job_row job = describe_job(api, &jobs[i]);
+
+			result_put_row(out, &job);
+		}
+}
+
+static const struct result_key job_list_keys[] = {
+	{"jobs", RESULT_OBJECT | AS_LIST, .put = put_jobs, .of = &job_result, .help = "oldest first"},
+	{0},
+};
+const struct result job_list_result = {"JobList", job_list_keys};
+
+int method_job_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
+{
+	result_pack(out, &job_list_result, api);
 	return 0;
 }
 
 int method_job_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	struct store_job job;
+	struct job_row row;
 	int rc = find_job(api, params, &job, e);
 
 	if (rc < 0)
 		return rc;
-	pack_map(out);
-	pack_key(out, "job");
-	pack_job(api, &job, out);
-	pack_end(out);
+	row = describe_job(api, &job);
+	result_pack(out, &job_details_result, &row);
 	return 0;
 }
 

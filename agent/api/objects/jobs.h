@@ -8,6 +8,13 @@
 struct trouble_list;
 
 extern const struct param params_download[];
+extern const struct result job_list_result, job_details_result;
+
+/* The result of a method that creates or changes a job, and its row. */
+extern const struct result job_id_result;
+struct job_reference {
+	const char *id;
+};
 
 int method_image_download(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_job_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);

@@ -2,6 +2,8 @@
  * The state transitions of a request, and its response. */
 #include "agent/api/requests/ctl_internal.h"
 
+#include "agent/api/requests/results.h"
+
 #define LAG_MAX USEC_PER_SEC /* a follower is briefly behind after every change */
 
 void ctl_move(struct request *r, enum request_state to)
@@ -64,7 +66,6 @@ void ctl_fail(struct request *r, int code, const char *text)
 	ctl_fail_with(r, code, text, NULL);
 }
 
-/* @result: one packed value, or nothing for {}. */
 /* Is @r a read of the local state, on a node that has no lease or has been behind the leader for a while? A single
  * document stays as it is, so that it can be applied. */
 static bool is_outdated(const struct request *r)
@@ -97,10 +98,13 @@ static void pack_outdated(struct pack *p, const struct buf *result)
 	unpack_free(&u);
 }
 
+/* @result: one packed value, or nothing for {}. */
 void ctl_succeed(struct request *r, const struct buf *result)
 {
 	struct pack p = {.out = &r->response};
 
+	if (r->method)
+		results_audit(r->method, result);
 	pack_array(&p);
 	pack_u64(&p, 1);
 	pack_u64(&p, r->msgid);

@@ -184,6 +184,7 @@ int method_describe(struct api *api, const struct msgpack_object *params, struct
 		pack_kv_bool(out, "dry_run", has_dry_run(m));
 		pack_kv_str(out, "summary", m->summary);
 		pack_kv_str(out, "route", m->route);
+		pack_kv_str(out, "result", m->result ? m->result->name : NULL);
 		pack_key(out, "parameters");
 		pack_array(out);
 		describe_params(m->params, out);

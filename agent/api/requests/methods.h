@@ -5,6 +5,7 @@
 
 #include "agent/api/api.h"
 #include "agent/api/requests/params.h"
+#include "proto/result.h"
 
 struct msgpack_object;
 
@@ -60,7 +61,7 @@ void change_free(struct change *c);
 /* A long answer, and how far it is: zero-initialised, with @p.out set. */
 struct listing {
 	struct pack p;
-	unsigned part;
+	unsigned part, position; /* the latter for result_pack_until() */
 	size_t next;
 	char after[NAME_BYTES_MAX]; /* the last name that was visited */
 	usec_t until;               /* METHOD_GOES_ON may be returned from then on */
@@ -105,9 +106,10 @@ struct method {
 	/* METHOD_LOCAL, METHOD_GUEST or METHOD_NODE: runs on the node that answers, and calls ctl_answer() now or later
 	 */
 	void (*local)(struct api *api, struct request *r);
-	const char *summary; /* one line for the OpenAPI document */
-	const char *route;   /* such as "GET /v1/capacity", besides those derived from @name; may be NULL */
-	const char *after;   /* see registry_add() */
+	const struct result *result; /* NULL: the empty map */
+	const char *summary;         /* one line for the OpenAPI document */
+	const char *route;           /* such as "GET /v1/capacity", besides those derived from @name; may be NULL */
+	const char *after;           /* see registry_add() */
 };
 
 extern const struct method core_methods[];

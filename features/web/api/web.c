@@ -2,6 +2,7 @@
  * Decides whether this node serves HTTP, and gives kedge-web its certificates and the description of the API. */
 #include "features/web/api/web.h"
 
+#include "agent/api/requests/results.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/shared_sessions.h"
 #include "features/identity/api/users.h"
@@ -152,6 +153,7 @@ static void describe(struct api *api, struct pack *p)
 	pack_kv_str(p, "shared_cookie", cookie);
 	pack_key(p, "api");
 	CHECK(method_describe(api, NULL, p, NULL) == 0);
+	results_describe(p);
 	pack_key(p, "kinds");
 	pack_map(p);
 	for (size_t i = 0; kind_at(i); i++) {

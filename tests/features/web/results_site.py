@@ -3,20 +3,22 @@
 import pathlib
 import re
 
-import harness
 import stand_ins
 
-TABLES = sorted(pathlib.Path(harness.ROOT, "features/web").glob("results_*.c"))
-FILES = {name: str(path.relative_to(harness.ROOT))
-         for path in TABLES for name in re.findall(r'^\t\{"([A-Z]\w+)",', path.read_text("utf-8"), re.M)}
 WRITE = "then rebuild, and run tests/features/web/test_results.py --write"
-PYTHON_TYPES = {"string": str, "integer": int, "boolean": bool, "array": list, "object": dict}
+PYTHON_TYPES = {"string": [str], "integer": [int], "number": [int, float], "boolean": [bool], "array": [list],
+                "object": [dict]}
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 
 
 class Document:
     def __init__(self, openapi):
         self.openapi, self.schemas = openapi, openapi["components"]["schemas"]
+        self.results = {name: schema for name, schema in sorted(self.schemas.items())
+                        if schema.get("x-kedge-result") == name}
+        self.methods = {
+            path.removeprefix("/v1/rpc/"): self.resolve(self.result("POST", path))[1].get("x-kedge-result")
+            for path in sorted(openapi["paths"]) if path.startswith("/v1/rpc/")}
 
     def resolve(self, schema):
         """The name of the schema that @schema refers to, or None; and its content."""
@@ -30,12 +32,12 @@ class Document:
     def contradictions(self, schema, value, owner="Resource", where=""):
         """Yields one line for each. Unlike a client, it accepts no key that a described result lacks."""
         name, schema = self.resolve(schema)
-        if not schema or (name and name not in FILES and not self.is_kind(name)):
+        if not schema or (name and name not in self.results and not self.is_kind(name)):
             return
-        owner = name if name in FILES else owner
+        owner = name if name in self.results else owner
         problem = self.mismatch(schema, value)
         if problem:
-            yield "%s is %s: correct the encoder, or %s in %s; %s" % (where, problem, owner, FILES[owner], WRITE)
+            yield "%s is %s: correct the table of %s; %s" % (where, problem, owner, WRITE)
         elif isinstance(value, list):
             for item in value:
                 yield from self.contradictions(schema["items"], item, owner, where + "[]")
@@ -45,24 +47,25 @@ class Document:
                 if inner:
                     yield from self.contradictions(inner, item, owner, "%s.%s" % (where, key))
                 else:
-                    yield '%s.%s is not described: add {"%s?", TYPE, HELP} to %s in %s; %s' % (
-                        where, key, key, owner, FILES[owner], WRITE)
+                    yield "%s.%s is not described: add it to the table of %s; %s" % (where, key, owner, WRITE)
 
     def is_kind(self, name):
         return name.removesuffix("List") + "Spec" in self.schemas
 
     @staticmethod
     def mismatch(schema, value):
+        if "type" not in schema:
+            return None
         if value is None:
-            return None if schema.get("nullable") else 'null, without "|null"'
-        if type(value) is not PYTHON_TYPES[schema["type"]]:
+            return None if schema.get("nullable") else "null, without OR_NULL"
+        if type(value) not in PYTHON_TYPES[schema["type"]]:
             return "%.40r, not of type %s" % (value, schema["type"])
         if value not in schema.get("enum", [value]):
             return "%r, which is not among its values" % value
         if schema.get("format") == "date-time" and not TIME.fullmatch(value):
             return "%r, not a time" % value
         missing = [key for key in schema.get("required", []) if key not in value]
-        return missing and 'without %s, which lack a "?"' % missing
+        return missing and "without %s, which are not optional" % missing
 
 
 def populate(c, admin):

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The tables of results agree with the source of the encoders, with real responses, and with their reference page.
+"""The tables of results agree with real responses, and with the files that derive from them.
 
-With --write, regenerates the page.
+With --write, regenerates those files.
 """
-import copy
 import json
 import os
 import pathlib
@@ -13,35 +12,13 @@ import subprocess
 import sys
 import unittest
 
-import encoders
 import harness
 import previous_release
+import results_files
 import results_site
 import stand_ins
 import web
-from results_site import FILES, WRITE
 
-PAGE = pathlib.Path(harness.ROOT, "docs/reference/results.md")
-INTRODUCTION = """# Results
-
-The objects that the [REST API](api.md) returns, and that commands print with `--json`. This page and the OpenAPI
-document are generated from the tables in `features/web/results_*.c`.
-
-A key with `?` may be absent. Times are in RFC 3339. Later releases add keys and values. `KINDStatus` is the `status` of
-a [resource](#resource) of that kind. Other results are listed with their [methods](../internals/wire.md#methods).
-"""
-# The functions that pack each result, with all that it contains.
-ENCODERS = {
-    "VmDetails": ["view_vm"], "VmStatusList": ["view_vms"], "VolumeDetails": ["view_volume"],
-    "VolumeStatusList": ["view_volumes"], "NetworkStatus": ["network_pack_status"], "ImageList": ["view_images"],
-    "NetworkOverviewList": ["network_list"], "NodeDetails": ["view_node"], "NodeList": ["view_nodes"],
-    "ClusterStatus": ["view_status"], "Alert": ["agent/api/alerts/troubles.c:pack_alert"],
-    "JobDetails": ["method_job_show"], "JobList": ["method_job_list"], "BackupList": ["method_backup_list"],
-    "PointList": ["features/backup/points.c:pack_result"], "HealthList": ["resource_health"],
-    "BackupTargetStatus": ["features/backup/api/kinds/backup_target.c:status"], "Migration": ["migration_pack"],
-    "Resource": ["agent/api/objects/resource_read.c:" + name for name in ("pack_metadata", "pack_object")],
-    "Impact": ["effects_pack", "effect_add"],
-}
 RPC_READS = {"vm.list": {}, "vm.show": {"name": "web"}, "volume.list": {}, "volume.show": {"name": "spare"},
              "network.list": {}, "backup.list": {}, "backup.points": {"name": "web"},
              "resource.get": {"kind": "vm", "name": "web"}, "resource.list": {"kind": "vm"},
@@ -50,68 +27,11 @@ RPC_READS = {"vm.list": {}, "vm.show": {"name": "web"}, "volume.list": {}, "volu
 CLIENT_GENERATOR = harness.ROOT + "/build/servers/openapi-python-client"
 
 
-def type_text(document, schema):
-    name, _ = document.resolve(schema)
-    if not name and "properties" in schema:  # a nullable copy
-        name = next(n for n in FILES if document.schemas[n]["properties"] == schema["properties"])
-    if name:
-        text = "[%s](#%s)" % (name, name.lower())
-    elif "items" in schema:
-        text = "list of " + type_text(document, schema["items"])
-    elif "enum" in schema:
-        text = ", ".join("`%s`" % value for value in schema["enum"] if value)
-    else:
-        text = "time" if schema.get("format") == "date-time" else schema["type"]
-    return text + " or null" * schema.get("nullable", False)
-
-
-def page(document):
-    lines = [INTRODUCTION]
-    for name in FILES:
-        schema = document.schemas[name]
-        methods = ["`%s`" % path.removeprefix("/v1/rpc/") for path in document.openapi["paths"]
-                   if path.startswith("/v1/rpc/") and document.resolve(document.result("POST", path))[0] == name]
-        own = {key: value for key, value in schema["properties"].items() if "x-kedge-field" not in value}
-        notes = ["The result of %s." % ", ".join(methods)] * bool(methods)
-        notes += ["It also repeats [fields of the spec](resources.md)."] * (own != schema["properties"])
-        lines += ["## %s\n" % name, *[" ".join(notes) + "\n"] * bool(notes), "| Key | Type | Meaning |\n|---|---|---|"]
-        lines += ["| `%s%s` | %s | %s |" % (key, "?" * (key not in schema.get("required", [])),
-                                            type_text(document, value), value.get("description", ""))
-                  for key, value in own.items()] + [""]
-    return "\n".join(lines)
-
-
-def described_keys(document, schema):
-    """Yields (key, type) at any depth, without the fields of kinds."""
-    schema = document.resolve(schema)[1]
-    if "items" in schema:
-        yield from described_keys(document, schema["items"])
-    for key, value in schema.get("properties", {}).items():
-        if "x-kedge-field" not in value:
-            yield key, document.resolve(value)[1]["type"]
-            yield from described_keys(document, value)
-
-
-def source_contradictions(document):
-    for name, roots in ENCODERS.items():
-        described = set(described_keys(document, document.schemas[name]))
-        keys = {key for key, _ in described}
-        packed = {pair: where for root in roots for pair, where in encoders.keys(root).items()}
-        for (key, kind), where in packed.items():
-            if key not in keys and key != "machine":  # the function that all kinds share packs it only for VMs
-                yield '%s packs "%s", which %s lacks: add {"%s?", "%s", HELP} to its object in %s; %s' % (
-                    where, key, name, key, kind or "TYPE", " or ".join(sorted(set(FILES.values()))), WRITE)
-            elif kind and key in keys and (key, kind) not in described:
-                yield '%s packs "%s" as %s: correct its type within %s; %s' % (where, key, kind, name, WRITE)
-        for key in keys - {key for key, _ in packed} - {"outdated"}:
-            yield '%s has "%s", which %s does not pack: delete its row; %s' % (name, key, roots[0], WRITE)
-
-
 def read_all(document, client, names):
     """Yields (verb, path template, response) for the described reads that @client may make."""
     for template, verbs in document.openapi["paths"].items():
         name = "get" in verbs and document.resolve(document.result("GET", template))[0]
-        if name and (name in FILES or document.is_kind(name)):
+        if name and (name in document.results or document.is_kind(name)):
             for each in names.get(template.split("/")[2], []) if "{name}" in template else [""]:
                 yield "GET", template, client.request("GET", template.replace("{name}", each))
     for method, params in RPC_READS.items():
@@ -142,25 +62,6 @@ class Tables(unittest.TestCase):
     def setUpClass(cls):
         cls.document = load_document()
 
-    def test_the_encoders_pack_the_described_keys(self):
-        assert_none(source_contradictions(self.document))
-
-    def test_a_missing_a_mistyped_and_a_surplus_key_are_found(self):
-        faulty = results_site.Document(copy.deepcopy(self.document.openapi))
-        properties = faulty.schemas["VmStatus"]["properties"]
-        del properties["forced_off"]
-        properties.update(fails={"type": "string"}, colour={"type": "string"})
-        found = "\n".join(source_contradictions(faulty))
-        self.assertRegex(found, 'shutdown_pack.* packs "forced_off".*"boolean".*results_vms.c.*--write')
-        self.assertIn('packs "fails" as integer', found)
-        self.assertIn('has "colour"', found)
-
-    def test_each_named_method_exists(self):
-        text = "".join(path.read_text("utf-8") for path in results_site.TABLES)
-        methods = re.findall(r"[\w.-]+", " ".join(re.findall(r'\.methods =((?:\s*"[^"]*")+)', text)))
-        self.assertIn("backup.export", methods)
-        self.assertEqual([m for m in methods if "/v1/rpc/" + m not in self.document.openapi["paths"]], [])
-
     def test_specs_suit_generated_clients(self):
         """They would send each default, take a title for the class's name, and refuse the placeholder of a secret."""
         specs = {name: schema for name, schema in self.document.schemas.items() if name.endswith("Spec")}
@@ -168,8 +69,9 @@ class Tables(unittest.TestCase):
         self.assertEqual([name for name, schema in specs.items() if "title" in schema], [])
         self.assertEqual(specs["VmSpec"]["properties"]["vcpus"]["x-kedge-default"], 1)
 
-    def test_the_page_is_current(self):
-        self.assertEqual(PAGE.read_text("utf-8"), page(self.document), "run this file with --write")
+    def test_the_derived_files_are_current(self):
+        for path, generate in results_files.GENERATED.items():
+            self.assertEqual(path.read_text("utf-8"), generate(self.document), "run this file with --write")
 
 
 class Responses(harness.ClusterCase):
@@ -200,7 +102,7 @@ class Responses(harness.ClusterCase):
     def test_faulty_responses_are_found(self):
         job = self.admin.ok("GET", "/v1/jobs")["jobs"][0]
         schema = self.document.result("GET", "/v1/jobs")
-        for faulty, words in (({**job, "colour": 1}, 'add {"colour\\?".* to Job in features/web/results_cluster.c'),
+        for faulty, words in (({**job, "colour": 1}, "colour is not described.* Job"),
                               ({**job, "attempt": "1"}, "not of type integer"), ({**job, "id": None}, "null"),
                               ({**job, "state": "odd"}, "not among"), ({**job, "created": "today"}, "not a time"),
                               ({"id": "a"}, "without .*kind")):
@@ -256,6 +158,9 @@ class GeneratedClient(unittest.TestCase):
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["--write"]:
-        PAGE.write_text(page(load_document()), "utf-8")
+        current = load_document()
+        for file, generator in results_files.GENERATED.items():
+            if not file.exists() or file.read_text("utf-8") != generator(current):
+                file.write_text(generator(current), "utf-8")
     else:
         harness.main()
