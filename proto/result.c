@@ -6,6 +6,7 @@
  * row and a @put function go through the same result_put_*(), and thus follow the same rules. */
 #include "proto/result.h"
 
+#include <math.h>
 #include <string.h>
 
 struct result_out {
@@ -28,7 +29,8 @@ bool result_key_is_optional(const struct result_key *key)
 
 bool result_key_is_nullable(const struct result_key *key)
 {
-	return (key->type & OR_NULL) || key->known.type != SOURCE_NONE;
+	return (key->type & OR_NULL) || (key->type & (OR_UNKNOWN | AS_LIST)) == OR_UNKNOWN ||
+	       key->known.type != SOURCE_NONE;
 }
 
 /* ---- values ---- */
@@ -77,9 +79,17 @@ void result_put_u64(struct result_out *out, uint64_t value)
 	pack_u64(result_put_value(out), value);
 }
 
+/* A whole number is shorter as an integer. */
 void result_put_double(struct result_out *out, double value)
 {
-	pack_double(result_put_value(out), value);
+	if (out->key->rounded_by)
+		value = out->key->rounded_by(value);
+	if (!isfinite(value) && (out->key->type & OR_UNKNOWN))
+		pack_nil(result_put_value(out));
+	else if (value >= 0 && value < 0x1p63 && value == (double)(uint64_t)value)
+		pack_u64(result_put_value(out), (uint64_t)value);
+	else
+		pack_double(result_put_value(out), value);
 }
 
 void result_put_bool(struct result_out *out, bool value)
@@ -134,6 +144,17 @@ static int64_t read_signed(const struct result_source *source, const uint8_t *at
 	return (int64_t)((read_unsigned(source, at) ^ sign) - sign);
 }
 
+static double read_real(const struct result_source *source, const uint8_t *at)
+{
+	union {
+		float narrow;
+		double wide;
+	} value = {0};
+
+	memcpy(&value, at, source->size);
+	return source->size == sizeof value.narrow ? value.narrow : value.wide;
+}
+
 static bool is_empty(const struct result_source *source, const uint8_t *at)
 {
 	const char *text;
@@ -151,8 +172,6 @@ static bool is_unmet(const struct result_source *condition, const void *row)
 
 static void put_number(struct result_out *out, const struct result_source *source, const uint8_t *at)
 {
-	double real;
-
 	if (type_of(out->key) == RESULT_TIME) {
 		result_put_time(out, read_unsigned(source, at));
 	} else if (drops_empty(out) && is_empty(source, at)) {
@@ -160,8 +179,9 @@ static void put_number(struct result_out *out, const struct result_source *sourc
 	} else if (type_of(out->key) == RESULT_BOOLEAN) {
 		result_put_bool(out, !is_empty(source, at));
 	} else if (source->type == SOURCE_DOUBLE) {
-		memcpy(&real, at, sizeof real);
-		result_put_double(out, real);
+		result_put_double(out, read_real(source, at));
+	} else if (source->type == SOURCE_SIGNED && (out->key->type & OR_UNKNOWN) && read_signed(source, at) < 0) {
+		pack_nil(result_put_value(out));
 	} else if (source->type == SOURCE_SIGNED) {
 		pack_i64(result_put_value(out), read_signed(source, at));
 	} else {

@@ -30,8 +30,9 @@ enum {
 	OR_NULL = 1 << 4,   /* null if empty */
 	OR_ABSENT = 1 << 5, /* omitted if empty */
 	AS_LIST = 1 << 6,
-	AS_STREAM = 1 << 7, /* a list whose items the caller of result_pack_until() packs */
-	MAY_LACK = 1 << 8,  /* always packed, but the previous release, which may be responding, lacks it */
+	AS_STREAM = 1 << 7,   /* a list whose items the caller of result_pack_until() packs */
+	MAY_LACK = 1 << 8,    /* always packed, but the previous release, which may be responding, lacks it */
+	OR_UNKNOWN = 1 << 15, /* a number or an item that is null if it is not finite, or a negative integer */
 };
 
 /* Where a value is in a row. Write it with the macros below. */
@@ -43,8 +44,8 @@ struct result_source {
 		SOURCE_BOOL,
 		SOURCE_UNSIGNED,
 		SOURCE_SIGNED,
-		SOURCE_DOUBLE,
-		SOURCE_OTHER, /* a struct; in a condition, also a pointer */
+		SOURCE_DOUBLE, /* or a float */
+		SOURCE_OTHER,  /* a struct; in a condition, also a pointer */
 	} type;
 	bool is_indirect; /* @offset counts from the pointer at @pointer_offset */
 	uint32_t pointer_offset, offset, size;
@@ -69,6 +70,7 @@ struct result_key {
 	const char *values; /* of an enumeration, as in "up|down" */
 	const char *kind;
 	const char *help;
+	double (*rounded_by)(double value); /* of a RESULT_NUMBER; may be NULL */
 	struct {
 		uint8_t position; /* from 1; 0: the key is no column */
 		const char *title;
@@ -89,7 +91,7 @@ struct result {
 			unsigned char: SOURCE_UNSIGNED, unsigned short: SOURCE_UNSIGNED, unsigned: SOURCE_UNSIGNED, \
 			unsigned long: SOURCE_UNSIGNED, unsigned long long: SOURCE_UNSIGNED,                       \
 			signed char: SOURCE_SIGNED, short: SOURCE_SIGNED, int: SOURCE_SIGNED, long: SOURCE_SIGNED, \
-			long long: SOURCE_SIGNED, double: SOURCE_DOUBLE, default: SOURCE_OTHER))
+			long long: SOURCE_SIGNED, double: SOURCE_DOUBLE, float: SOURCE_DOUBLE, default: SOURCE_OTHER))
 #define RESULT_ROW           ((S *)0)
 #define RESULT_SOURCE(x, indirect, pointer, at) {RESULT_SOURCE_TYPE(x), indirect, pointer, at, sizeof(typeof(x))}
 #define RESULT_MEMBER(m)     RESULT_SOURCE(RESULT_ROW->m, false, 0, offsetof(S, m))

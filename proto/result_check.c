@@ -87,7 +87,8 @@ static void check_key(const struct result *r, const struct result_key *key, cons
 		buf_printf(ret, "%s.%s is not a list\n", r->name, key->name);
 	} else {
 		for (size_t i = 0; i < unpack_count(value); i++)
-			check_value(r, key, unpack_at(value, i), ret);
+			if (!(key->type & OR_UNKNOWN) || !unpack_is_nil(unpack_at(value, i)))
+				check_value(r, key, unpack_at(value, i), ret);
 	}
 }
 

@@ -167,6 +167,8 @@ static void pack_property(struct pack *p, const struct result_key *key)
 		pack_key(p, "items");
 		pack_map(p);
 		pack_type(p, key, false, false);
+		if (key->type & OR_UNKNOWN)
+			pack_kv_bool(p, "nullable", true);
 		pack_end(p);
 	} else {
 		pack_type(p, key, is_nullable, key->help || key->column.position);

@@ -74,7 +74,8 @@ def script_type(document, schema):
     if result_name(document, schema):
         text = result_name(document, schema)
     elif "items" in schema:
-        text = ("(%s)[]" if "enum" in schema["items"] else "%s[]") % script_type(document, schema["items"])
+        text = ("(%s)[]" if {"enum", "nullable"} & set(schema["items"]) else "%s[]") % script_type(
+            document, schema["items"])
     elif "additionalProperties" in schema:
         text = "Record<string, %s>" % script_type(document, schema["additionalProperties"])
     elif "properties" in schema:
