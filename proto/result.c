@@ -7,6 +7,8 @@
 #include "proto/result.h"
 
 #include <math.h>
+#include "proto/unpack.h"
+
 #include <string.h>
 
 struct result_out {
@@ -14,8 +16,6 @@ struct result_out {
 	const struct result_key *key;
 	size_t n; /* values put */
 };
-
-static void pack_keys(struct pack *p, const struct result *r, const void *row);
 
 static unsigned type_of(const struct result_key *key)
 {
@@ -101,9 +101,31 @@ void result_put_row(struct result_out *out, const void *row)
 {
 	CHECK(out->key->of != nullptr);
 	if (row && type_of(out->key) == RESULT_KEYS)
-		pack_keys(out->p, out->key->of, row);
+		result_pack_keys(out->p, out->key->of, row);
 	else if (row)
 		result_pack(result_put_value(out), out->key->of, row);
+}
+
+void result_put_bin(struct result_out *out, const void *data, size_t n)
+{
+	pack_bin(result_put_value(out), data, n);
+}
+
+void result_put_packed(struct result_out *out, const struct buf *packed)
+{
+	for (size_t at = 0, n; at < packed->len; at += n) {
+		CHECK(unpack_scan(packed->data + at, packed->len - at, &n) == 0);
+		pack_raw(result_put_value(out), packed->data + at, n);
+	}
+}
+
+void result_put_copy(struct result_out *out, const struct msgpack_object *value)
+{
+	if (out->key->type & AS_LIST)
+		for (size_t i = 0; unpack_at(value, i); i++)
+			pack_copy(result_put_value(out), unpack_at(value, i));
+	else if (value)
+		pack_copy(result_put_value(out), value);
 }
 
 /* ---- sources ---- */
@@ -242,7 +264,7 @@ static void pack_one_key(struct pack *p, const struct result_key *key, const voi
 	CHECK(p->depth == depth);
 }
 
-static void pack_keys(struct pack *p, const struct result *r, const void *row)
+void result_pack_keys(struct pack *p, const struct result *r, const void *row)
 {
 	for (const struct result_key *key = r->keys; key->name; key++) {
 		CHECK(!(key->type & AS_STREAM));
@@ -253,7 +275,7 @@ static void pack_keys(struct pack *p, const struct result *r, const void *row)
 void result_pack(struct pack *p, const struct result *r, const void *row)
 {
 	pack_map(p);
-	pack_keys(p, r, row);
+	result_pack_keys(p, r, row);
 	pack_end(p);
 }
 
@@ -267,7 +289,7 @@ bool result_pack_until(struct pack *p, const struct result *r, const void *row, 
 	CHECK(*position == 0 || (r->keys[*position - 1].type & AS_STREAM));
 	if (*position == 0)
 		pack_map(p);
-	else
+	else if (type_of(&r->keys[*position - 1]) != RESULT_KEYS)
 		pack_end(p);
 	while (r->keys[*position].name) {
 		const struct result_key *key = &r->keys[(*position)++];
@@ -275,8 +297,10 @@ bool result_pack_until(struct pack *p, const struct result *r, const void *row, 
 		if (!(key->type & AS_STREAM)) {
 			pack_one_key(p, key, row);
 		} else if (!is_unmet(&key->when, row)) {
-			pack_key(p, key->name);
-			pack_array(p);
+			if (type_of(key) != RESULT_KEYS) {
+				pack_key(p, key->name);
+				pack_array(p);
+			}
 			return false;
 		}
 	}

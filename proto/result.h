@@ -30,7 +30,7 @@ enum {
 	OR_NULL = 1 << 4,   /* null if empty */
 	OR_ABSENT = 1 << 5, /* omitted if empty */
 	AS_LIST = 1 << 6,
-	AS_STREAM = 1 << 7,   /* a list whose items the caller of result_pack_until() packs */
+	AS_STREAM = 1 << 7,   /* the caller of result_pack_until() packs the items of this list, or these RESULT_KEYS */
 	MAY_LACK = 1 << 8,    /* always packed, but the previous release, which may be responding, lacks it */
 	OR_UNKNOWN = 1 << 15, /* a number or an item that is null if it is not finite, or a negative integer */
 };
@@ -116,9 +116,11 @@ struct result {
 /* Pack @row as one map, or append it to @ret as one. */
 void result_pack(struct pack *p, const struct result *r, const void *row);
 void result_encode(const struct result *r, const void *row, struct buf *ret);
+/* Pack the keys of @row into a map that is open. */
+void result_pack_keys(struct pack *p, const struct result *r, const void *row);
 
-/* Pack @row in steps, from *@position, which is 0 at first. False: @p stands inside the list of an AS_STREAM key; pack
- * its items, and call again. True: the map has ended. */
+/* Pack @row in steps, from *@position, which is 0 at first. False: @p stands at an AS_STREAM key; pack its items
+ * or keys, and call again. True: the map has ended. */
 bool result_pack_until(struct pack *p, const struct result *r, const void *row, unsigned *position);
 
 /* For @put. A NULL text or row puts nothing, and neither do "" and the time 0 if the key may be null or absent. Numbers
@@ -129,8 +131,14 @@ void result_put_u64(struct result_out *out, uint64_t value);
 void result_put_double(struct result_out *out, double value);
 void result_put_bool(struct result_out *out, bool value);
 void result_put_row(struct result_out *out, const void *row);
+void result_put_bin(struct result_out *out, const void *data, size_t n);
+/* Put each of the values that follow each other in @packed. */
+void result_put_packed(struct result_out *out, const struct buf *packed);
+/* Put a value that was read, or each item of it if the key is a list. NULL puts nothing. */
+struct msgpack_object;
+void result_put_copy(struct result_out *out, const struct msgpack_object *value);
 /* The caller packs exactly one value into the returned pack; for RESULT_KEYS, any number of keys and values. Use it for
- * a map, binary data, a document, and a value that is packed already. */
+ * a map or a document. */
 struct pack *result_put_value(struct result_out *out);
 
 /* Is the key absent from some responses? Is it null in some? */
@@ -144,7 +152,6 @@ void result_collect(const struct result *r, struct buf *all);
 void result_pack_schema(struct pack *p, const struct result *r);
 
 /* result_check.c: append one line to @ret for each way in which @value contradicts @r. NULL is the empty result. */
-struct msgpack_object;
 void result_check(const struct result *r, const struct msgpack_object *value, struct buf *ret);
 
 #endif

@@ -6,7 +6,7 @@ kedge_library(api SOURCES
   alerts/outdated.c alerts/placement_alerts.c alerts/routine.c alerts/silences.c alerts/space.c alerts/trouble_list.c alerts/troubles.c
   apply/apply.c apply/apply_container.c apply/apply_encrypted.c apply/apply_files.c apply/apply_guest.c
   apply/apply_image.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c
-  apply/apply_primary.c apply/apply_project.c apply/apply_read.c apply/apply_request.c apply/apply_spec.c
+  apply/apply_primary.c apply/apply_project.c apply/apply_read.c apply/apply_request.c apply/apply_result.c apply/apply_spec.c
   apply/apply_taken.c apply/apply_trial.c apply/apply_volume.c apply/apply_wanted.c apply/apply_warnings.c apply/changed_fields.c
   apply/changed_values.c
   apply/declared_volumes.c apply/nic_addresses.c apply/nic_index.c apply/replaced_nics.c apply/spec.c apply/static_address.c

@@ -144,6 +144,10 @@ int resource_impact(struct api *api, const struct msgpack_object *params, struct
 
 /* ---- resource_read.c: the methods resource.get, resource.list and get ---- */
 
+extern const struct result resource_result, resource_list_result, document_list_result;
+/* {kind, name}. The row is a struct resource_key. */
+extern const struct result resource_key_result;
+
 void resource_pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p);
 int resource_get(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int resource_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e);

@@ -2,6 +2,7 @@
  * A draining node asks for a live migration of each guest. It decides by itself when to shut one down instead, so that
  * a host can power off without a quorum. */
 #include "agent/migration/internal.h"
+#include "proto/result.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -214,27 +215,39 @@ void drain_step(struct migrations *m, usec_t now)
 			vm_step(m, &d->vms[i], now);
 }
 
-void migrations_drain_pack(struct migrations *m, struct pack *p)
+static void put_migrated(const void *row, struct result_out *out)
 {
-	const struct drain *d = &m->drain;
-	const struct attempt *current = &m->out.attempt;
+	const struct drain *d = &((const struct migrations *)row)->drain;
 
-	pack_key(p, "migrated");
-	pack_array(p);
 	for (size_t i = 0; i < d->n_vms; i++)
 		if (d->vms[i].has_migrated)
-			pack_str(p, d->vms[i].vm);
-	pack_end(p);
-	pack_key(p, "restarted");
-	pack_array(p);
-	for (size_t i = 0; i < d->n_vms; i++) {
-		if (!d->vms[i].gave_up || d->vms[i].has_migrated)
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "vm", d->vms[i].vm);
-		pack_kv_str(p, "reason", d->vms[i].reason);
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_kv_str(p, "migrating", current->report.id ? current->report.vm : NULL);
+			result_put_text(out, d->vms[i].vm);
 }
+
+static void put_restarted(const void *row, struct result_out *out)
+{
+	const struct drain *d = &((const struct migrations *)row)->drain;
+
+	for (size_t i = 0; i < d->n_vms; i++)
+		if (d->vms[i].gave_up && !d->vms[i].has_migrated)
+			result_put_row(out, &d->vms[i]);
+}
+
+#define S struct drained
+static const struct result_key restarted_keys[] = {
+	{"vm", RESULT_STRING, FROM(vm)},
+	{"reason", RESULT_STRING, FROM(reason), .help = "why it did not migrate"},
+	{0},
+};
+#undef S
+static const struct result restarted_result = {"RestartedVm", restarted_keys};
+
+#define S struct migrations
+static const struct result_key migrations_drain_keys[] = {
+	{"migrated", RESULT_STRING | AS_LIST, .put = put_migrated},
+	{"restarted", RESULT_OBJECT | AS_LIST, .put = put_restarted, .of = &restarted_result},
+	{"migrating", RESULT_STRING, FROM(out.attempt.report.vm), KNOWN(out.attempt.report.id)},
+	{0},
+};
+#undef S
+const struct result migrations_drain_result = {"DrainMigrations", migrations_drain_keys};

@@ -37,8 +37,8 @@ const char *migrations_description(const struct migrations *m, uint64_t id);
 bool migrations_drain_waits(struct migrations *m, const struct store_vm *vm);
 /* Guests that are still here @limit from now are shut down. Repeating the same limit does not extend it. */
 void migrations_drain_limit(struct migrations *m, usec_t limit);
-/* Into a map that has begun: `migrated`, `migrating` and `restarted`. */
-void migrations_drain_pack(struct migrations *m, struct pack *p);
+/* The keys `migrated`, `restarted` and `migrating`. The row is the struct migrations. */
+extern const struct result migrations_drain_result;
 
 /* Streams end. Call migrations_free() after the loop has ended; it accepts and returns NULL. */
 void migrations_close(struct migrations *m);

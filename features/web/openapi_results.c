@@ -116,8 +116,4 @@ void results_add_schemas(const struct routes *routes, json_t *schemas)
 	}
 	(void)json_object_update(schemas, results);
 	json_decref(results);
-	if (!json_object_get(schemas, "Resource")) { /* INTERIM */
-		set(schemas, "Resource", json_pack("{ss s{}}", "type", "object", "properties"));
-		set(schemas, "ResourceList", json_pack("{ss s{}}", "type", "object", "properties"));
-	}
 }

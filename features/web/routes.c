@@ -189,6 +189,7 @@ static void add_dry_run(struct routes *routes, const json_t *method)
 	struct route *r = add(routes, HTTP_POST, ROUTE_CALL, copy);
 
 	CHECK(json_object_set_new(copy, "name", json_sprintf("dry_run.%s", member_text(method, "name"))) == 0);
+	CHECK(json_object_set_new(copy, "result", json_string("DryRun")) == 0);
 	CHECK(json_array_append_new(routes->dry_runs, copy) == 0);
 	(void)snprintf(r->path, sizeof r->path, "/v1/rpc/%s", member_text(copy, "name"));
 	r->summary = "Check the request and list its effects, without changing anything";

@@ -5,6 +5,7 @@
 #include "proto/resource/internal.h"
 #include "proto/resource/size.h"
 #include "proto/resource/spec.h"
+#include "proto/result.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -129,14 +130,27 @@ static size_t bytes_to_skip(const struct buf *from, const struct buf *to)
 	return n;
 }
 
-static void pack_value(struct pack *p, const char *key, const struct buf *value, size_t skipped)
-{
-	char text[VALUE_BYTES] = "...";
-	size_t at = skipped ? strlen(text) : 0;
+#define S struct changed_field
+static const struct result_key changed_field_keys[] = {
+	{"field", RESULT_STRING, FROM(field)},
+	{"from", RESULT_STRING | OR_NULL, FROM(from)},
+	{"to", RESULT_STRING | OR_NULL, FROM(to)},
+	{"counts", RESULT_STRING, FROM(counts), .values = "at once|next start|never", .help = "when it takes effect"},
+	{0},
+};
+#undef S
+const struct result changed_field_result = {"ChangedField", changed_field_keys};
 
-	if (value->len > 0)
-		text_fit(text + at, sizeof text - at, (const char *)value->data + skipped);
-	pack_kv_str(p, key, value->len > 0 ? text : NULL);
+/* Returns NULL if there is no value. */
+static const char *shorten_value(const struct buf *value, size_t skipped, char ret[VALUE_BYTES])
+{
+	size_t at = skipped ? strlen("...") : 0;
+
+	if (value->len == 0)
+		return nullptr;
+	text_fit(ret, VALUE_BYTES, "...");
+	text_fit(ret + at, VALUE_BYTES - at, (const char *)value->data + skipped);
+	return ret;
 }
 
 /* Compare two values as texts, and tell them when they differ. */
@@ -144,16 +158,14 @@ static void tell(struct diff *d, const char *path, enum field_counts counts, str
 {
 	static const char *const words[] = {
 		[COUNTS_AT_ONCE] = "at once", [COUNTS_NEXT_START] = "next start", [COUNTS_NEVER] = "never"};
+	char before[VALUE_BYTES], after[VALUE_BYTES];
 
 	if (from->len != to->len || (to->len > 0 && memcmp(from->data, to->data, to->len) != 0)) {
 		buf_append(from, "", from->len > 0);
 		buf_append(to, "", to->len > 0);
-		pack_map(d->p);
-		pack_kv_str(d->p, "field", path);
-		pack_value(d->p, "from", from, bytes_to_skip(from, to));
-		pack_value(d->p, "to", to, bytes_to_skip(from, to));
-		pack_kv_str(d->p, "counts", words[counts]);
-		pack_end(d->p);
+		result_pack(d->p, &changed_field_result,
+			    &(struct changed_field){path, shorten_value(from, bytes_to_skip(from, to), before),
+						    shorten_value(to, bytes_to_skip(from, to), after), words[counts]});
 		d->n++;
 		d->next_start |= counts == COUNTS_NEXT_START;
 	}

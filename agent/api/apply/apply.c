@@ -20,6 +20,7 @@
 
 #include "agent/api/objects/vm_nics.h"
 #include "hypervisor/hypervisor.h"
+#include "agent/api/apply/apply_result.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -215,29 +216,6 @@ static bool is_same(const struct command_vm_put *a, const struct command_vm_put 
 	       strcmp(a->cmdline, b->cmdline) == 0;
 }
 
-/* Begins a map, to which may be added what changes. */
-static void tell(struct pack *p, const char *kind, const char *name, const char *action)
-{
-	pack_map(p);
-	pack_kv_str(p, "kind", kind);
-	pack_kv_str(p, "name", name);
-	pack_kv_str(p, "action", action);
-}
-
-/* Into the map that tell() began: what was chosen for a VM whose file does not say it. */
-static void tell_networks(const struct msgpack_object *doc, struct pack *p)
-{
-	const struct msgpack_object *networks = unpack_key(doc, "networks");
-	char name[NAME_BYTES_MAX] = "";
-
-	pack_key(p, "networks");
-	pack_array(p);
-	for (size_t i = 0; i < unpack_count(networks); i++)
-		if (unpack_str(unpack_key(unpack_at(networks, i), "network"), name, sizeof name))
-			pack_str(p, name);
-	pack_end(p);
-}
-
 static void add_vm(const struct command_vm_put *v, struct change *c)
 {
 	struct command_vm_put body = *v;
@@ -297,9 +275,11 @@ static int add_parts(struct api *api, const struct msgpack_object *doc, const ch
 }
 
 static void tell_update(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
-			const struct store_vm *old, struct applying *a)
+			const struct store_vm *old, struct applying *a, struct reported_change *ret)
 {
-	if (spec_tell_vm(api, doc, v, old, &a->p))
+	ret->exists = ret->is_existing_vm = true;
+	ret->needs_restart = spec_tell_vm(api, doc, v, old, &ret->fields);
+	if (ret->needs_restart)
 		effect_add(a->places.effects, EFFECT_RESTART, "vm", v->name,
 			   "needs a restart for the change to take effect");
 	if (old->spec.run && !v->run)
@@ -333,7 +313,7 @@ static void note_volume_values(struct api *api, const struct msgpack_object *doc
 static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
 			  struct change *c, struct err *e)
 {
-	struct pack *p = &a->p;
+	struct reported_change report = {.kind = "vm", .api = api, .doc = doc, .has_chosen_networks = a->is_silent};
 	struct change rest = {.preferred_nodes = c->preferred_nodes};
 	struct command_vm_put v = {0};
 	struct store_vm old;
@@ -354,13 +334,11 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 	if (rc == 0) {
 		changed |= parts_changed;
 		differs = changed || disks_changed;
-		tell(p, "vm", v.name, !exists ? "create" : differs ? "update" : "none");
+		report.name = v.name;
+		report.action = !exists ? "create" : differs ? "update" : "none";
 		if (exists)
-			tell_update(api, doc, &v, &old, a);
-		apply_tell_taken(api, doc, v.name, p);
-		if (a->is_silent)
-			tell_networks(doc, p);
-		pack_end(p);
+			tell_update(api, doc, &v, &old, a, &report);
+		apply_report(a, &report);
 		if (changed) {
 			add_vm(&v, c);
 			apply_warn(api, doc, &v, a->places.effects);
@@ -411,17 +389,17 @@ int apply_volume_document(struct api *api, const struct msgpack_object *doc, con
 {
 	char name[NAME_BYTES_MAX] = "";
 	struct store_volume old;
-	const char *action;
-	int rc = apply_volume(api, doc, where, &a->places, c, &action, e);
+	struct reported_change report = {.kind = "volume", .name = name};
+	int rc = apply_volume(api, doc, where, &a->places, c, &report.action, e);
 
 	if (rc < 0)
 		return rc;
 	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
-	tell(&a->p, "volume", name, action);
-	if (store_volume(api->store, name, &old))
-		spec_tell_volume(api, doc, &old, &a->p);
-	pack_end(&a->p);
-	if (strcmp(action, "none") != 0)
+	report.exists = store_volume(api->store, name, &old);
+	if (report.exists)
+		spec_tell_volume(api, doc, &old, &report.fields);
+	apply_report(a, &report);
+	if (strcmp(report.action, "none") != 0)
 		note_volume_values(api, doc, name, c);
 	return admit_volume(api, c, doc, name, e);
 }

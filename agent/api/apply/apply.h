@@ -25,6 +25,7 @@ struct applying {
 	size_t next;
 	struct pack converted; /* into change.input */
 	struct pack p;         /* the list of changes */
+	unsigned position;     /* in the table of the result */
 	struct apply_places places;
 	struct vm_proposal *proposals; /* the VMs that it changes */
 	size_t n_proposals;

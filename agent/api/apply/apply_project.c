@@ -12,6 +12,7 @@
 #include "agent/api/kinds.h"
 #include "agent/api/vms/networks.h"
 #include "agent/api/requests/scope.h"
+#include "agent/api/apply/apply_result.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -288,22 +289,13 @@ static int plan(struct api *api, const struct subject *s, const char *where, str
 	return rc;
 }
 
-static void report_move(const struct subject *s, const char *to, struct pack *p)
+static void report_move(const struct subject *s, const char *to, struct applying *a)
 {
-	pack_map(p);
-	pack_kv_str(p, "kind", s->kind);
-	pack_kv_str(p, "name", s->name);
-	pack_kv_str(p, "action", "update");
-	pack_key(p, "fields");
-	pack_array(p);
-	pack_map(p);
-	pack_kv_str(p, "field", "project");
-	pack_kv_str(p, "from", s->from);
-	pack_kv_str(p, "to", to);
-	pack_kv_str(p, "counts", "at once");
-	pack_end(p);
-	pack_end(p);
-	pack_end(p);
+	struct reported_change report = {s->kind, s->name, "update", .exists = true};
+
+	result_encode(&changed_field_result, &(struct changed_field){"project", s->from, to, "at once"},
+		      &report.fields);
+	apply_report(a, &report);
 }
 
 /* The move is reported as a change of its own, which replaces the report that nothing else has changed. */
@@ -318,7 +310,7 @@ static int move_and_plan(struct api *api, const struct subject *s, const char *w
 
 	memcpy(move.project, a->places.project, sizeof move.project);
 	change_add(c, &command_project_move_type, &move);
-	report_move(s, move.project, &a->p);
+	report_move(s, move.project, a);
 	changes = a->p;
 	length = a->p.out->len;
 	before = c->n_bodies;

@@ -8,6 +8,7 @@
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/vms/placement.h"
+#include "agent/api/apply/apply_result.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -101,9 +102,7 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	if (rc == 0)
 		rc = read_options(params, a, e);
 	a->p.out = &c->result;
-	pack_map(&a->p);
-	pack_key(&a->p, "changes");
-	pack_array(&a->p);
+	(void)result_pack_until(&a->p, &apply_result, &(struct apply_summary){0}, &a->position);
 	a->converted.out = &c->input;
 	pack_map(&a->converted);
 	pack_key(&a->converted, "documents");
@@ -202,16 +201,17 @@ static int end_dry_run(struct api *api, struct change *c, struct err *e)
 
 static int finish(struct api *api, struct change *c, struct err *e)
 {
-	int rc;
+	struct applying *a = c->applying;
+	struct buf warning = {0};
+	int rc = placement_admit(api, a->proposals, a->n_proposals, a->places.documents, &warning, &a->effects, e);
 
-	pack_end(&c->applying->p);
-	rc = placement_admit(api, c->applying->proposals, c->applying->n_proposals, c->applying->places.documents,
-			     &c->applying->p, &c->applying->effects, e);
 	if (rc < 0)
 		return rc;
-	apply_add_lost_protections(api, c, c->applying->places.effects);
-	effects_pack(&c->applying->effects, &c->applying->p);
-	pack_end(&c->applying->p);
+	apply_add_lost_protections(api, c, a->places.effects);
+	CHECK(result_pack_until(&a->p, &apply_result,
+				&(struct apply_summary){.warning = (const char *)warning.data, .effects = &a->effects},
+				&a->position));
+	buf_free(&warning);
 	if (!c->is_split && c->bodies.len > APPLY_BYTES_MAX)
 		return too_large(e);
 	if (!c->applying->dry_run)

@@ -152,27 +152,56 @@ int apply_check_idle(struct api *api, const struct store_volume *v, const char *
 		       where, where[0] ? ": " : "", v->name, v->vm, v->vm, node.name, node.name);
 }
 
-static void pack_time(struct pack *p, const char *key, uint64_t wall)
-{
-	char text[32];
+struct taken_volume {
+	char disk[NAME_BYTES_MAX], volume[NAME_BYTES_MAX];
+	bool is_firmware;
+	usec_t used, created;
+	uint64_t age_sec;
+};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
+#define S struct taken_volume
+static const struct result_key taken_volume_keys[] = {
+	{"disk", RESULT_STRING, FROM(disk)},
+	{"firmware", RESULT_BOOLEAN | OR_ABSENT, FROM(is_firmware), .help = "it holds the VM's firmware state"},
+	{"volume", RESULT_STRING, FROM(volume)},
+	{"used", RESULT_TIME | OR_NULL, FROM(used), .help = "its last use"},
+	{"created", RESULT_TIME | OR_NULL, FROM(created)},
+	{"age_sec", RESULT_INTEGER, FROM(age_sec)},
+	{0},
+};
+#undef S
+static const struct result taken_volume_result = {"TakenVolume", taken_volume_keys};
 
-static void tell(const char *disk, bool is_firmware, const struct store_volume *v, struct pack *p)
+struct taken {
+	struct taken_volume volumes[VM_DISKS_MAX + 1];
+	size_t n;
+	bool has_deleted;
+	struct deleted_vm deleted;
+};
+
+#define S struct taken
+static const struct result_key apply_taken_keys[] = {
+	{"taken", RESULT_OBJECT | AS_LIST, EACH(volumes, n), .of = &taken_volume_result,
+	 .help = "existing volumes that became disks"},
+	{"deleted_uuid", RESULT_STRING, FROM(deleted.spec.uuid), WHEN(has_deleted),
+	 .help = "of a deleted VM of this name that had these volumes"},
+	{0},
+};
+#undef S
+const struct result apply_taken_result = {"TakenVolumes", apply_taken_keys};
+
+static void add_taken(const char *disk, bool is_firmware, const struct store_volume *v, struct taken *all)
 {
 	usec_t now = clock_cluster(), last = v->used ? v->used : v->created;
+	struct taken_volume *t = &all->volumes[all->n++];
 
-	pack_map(p);
-	pack_kv_str(p, "disk", disk);
-	if (is_firmware)
-		pack_kv_bool(p, "firmware", true);
-	pack_kv_str(p, "volume", v->name);
-	pack_time(p, "used", v->used);
-	pack_time(p, "created", v->created);
-	pack_kv_u64(p, "age_sec", now > last ? (now - last) / USEC_PER_SEC : 0);
-	pack_end(p);
+	CHECK(all->n <= ARRAY_LEN(all->volumes));
+	*t = (struct taken_volume){.is_firmware = is_firmware,
+				   .used = v->used,
+				   .created = v->created,
+				   .age_sec = now > last ? (now - last) / USEC_PER_SEC : 0};
+	text_fit(t->disk, sizeof t->disk, disk);
+	text_fit(t->volume, sizeof t->volume, v->name);
 }
 
 /* Could the VM that had @v be undeleted instead of creating its namesake @vm? */
@@ -185,28 +214,23 @@ static bool find_deleted(struct api *api, const char *vm, const struct store_vol
 	       store_deleted_check(api->store, ret, NULL) == 0;
 }
 
-void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct pack *p)
+void apply_put_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct result_out *out)
 {
 	const struct msgpack_object *disks = unpack_key(doc, "disks");
-	struct deleted_vm deleted;
-	bool has_deleted = false;
+	struct taken all = {0};
 	struct store_volume v;
 
-	pack_key(p, "taken");
-	pack_array(p);
-	for (size_t i = 0; i < unpack_count(disks); i++) {
+	for (size_t i = 0; i < unpack_count(disks) && i < VM_DISKS_MAX; i++) {
 		char name[NAME_BYTES_MAX], disk[NAME_BYTES_MAX] = "";
 
 		(void)unpack_str(unpack_key(unpack_at(disks, i), "name"), disk, sizeof disk);
 		apply_disk_volume(vm, unpack_at(disks, i), name);
 		if (!store_volume(api->store, name, &v) || v.vm[0])
 			continue;
-		tell(disk, false, &v, p);
-		has_deleted = has_deleted || find_deleted(api, vm, &v, &deleted);
+		add_taken(disk, false, &v, &all);
+		all.has_deleted = all.has_deleted || find_deleted(api, vm, &v, &all.deleted);
 	}
 	if (apply_firmware_is_reused(api, doc, vm, &v))
-		tell("firmware", true, &v, p);
-	pack_end(p);
-	if (has_deleted)
-		pack_kv_str(p, "deleted_uuid", deleted.spec.uuid);
+		add_taken("firmware", true, &v, &all);
+	result_put_row(out, &all);
 }

@@ -105,9 +105,10 @@ struct new_volume *apply_new_volume(const struct apply_places *places, const cha
 int apply_find_given(struct api *api, const struct apply_places *places, const char *where, const char *name,
 		     uint64_t *ret_size, struct err *e);
 
-/* [loop] Into a map that has begun, pack `taken`: the disks of the document that are volumes which are there and
- * nobody's, and how old their data is. */
-void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct pack *p);
+/* [loop] Put the row of apply_taken_result: the disks of @doc that are existing, unused volumes, and their age. */
+extern const struct result apply_taken_result;
+struct result_out;
+void apply_put_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct result_out *out);
 
 /* [any] How many disks does the document name? */
 size_t apply_disks_count(const struct msgpack_object *doc);

@@ -16,7 +16,6 @@
 #include <string.h>
 
 #define REPLICAS_USUAL 2
-#define TOLD_BYTES_MAX (256u << 10) /* of an answer; what is behind that is applied and not told */
 
 /* How the table `specs` calls it: a disk is a volume. */
 static const char *kind_name(const struct kind *k)
@@ -245,16 +244,6 @@ static void name_seed(struct api *api, const struct msgpack_object *doc, struct 
 	buf_free(&meta_data);
 }
 
-static void tell(const struct kind *k, const void *from, const void *to, struct pack *p)
-{
-	bool next_start;
-
-	pack_key(p, "fields");
-	pack_array(p);
-	(void)kind_diff(k, from, to, p, &next_start);
-	pack_end(p);
-}
-
 /* @from has the new names, from find_disk(). The guest does not notice them. */
 static void tell_disk_names(struct api *api, const struct store_vm *old, const struct vm_spec *from, struct pack *p)
 {
@@ -268,12 +257,8 @@ static void tell_disk_names(struct api *api, const struct store_vm *old, const s
 		if (strcmp(names[i].name, from->disks[i].name) == 0)
 			continue;
 		(void)snprintf(path, sizeof path, "disks.%.63s.name", names[i].name);
-		pack_map(p);
-		pack_kv_str(p, "field", path);
-		pack_kv_str(p, "from", names[i].name);
-		pack_kv_str(p, "to", from->disks[i].name);
-		pack_kv_str(p, "counts", "at once");
-		pack_end(p);
+		result_pack(p, &changed_field_result,
+			    &(struct changed_field){path, names[i].name, from->disks[i].name, "at once"});
 	}
 }
 
@@ -295,23 +280,16 @@ static bool tell_vm(struct api *api, const struct store_vm *old, const struct vm
 	if (from->scaling.max_memory)
 		fields[kind_field(&vm_kind, "memory") - vm_kind.fields].counts = COUNTS_AT_ONCE;
 	k.fields = fields;
-	pack_key(p, "fields");
-	pack_array(p);
 	(void)kind_diff(&k, from, to, p, &next_start);
 	tell_disk_names(api, old, from, p);
-	pack_end(p);
 	return next_start;
 }
 
 bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
-		  const struct store_vm *old, struct pack *p)
+		  const struct store_vm *old, struct buf *ret_fields)
 {
 	struct vm_spec from, to;
-	struct buf untold = {0};
-	struct pack aside = {.out = &untold};
-	bool next_start;
 
-	pack_map(&aside);
 	of_definition(&old->spec, &from);
 	of_definition(v, &to);
 	of_vm(api, old, &from);
@@ -321,28 +299,22 @@ bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struc
 	name_content(unpack_key(doc, "kernel_digest"), old->kernel_digest, from.boot.kernel, to.boot.kernel);
 	name_content(unpack_key(doc, "initrd_digest"), old->initrd_digest, from.boot.initrd, to.boot.initrd);
 	name_seed(api, doc, &from, &to);
-	next_start =
-		tell_vm(api, old, &from, &to, p->out->len > TOLD_BYTES_MAX ? &aside : p) && old->owner != 0 && v->run;
-	pack_kv_bool(p, "restart", next_start);
-	buf_free(&untold);
-	return next_start;
+	return tell_vm(api, old, &from, &to, &(struct pack){.out = ret_fields}) && old->owner != 0 && v->run;
 }
 
-void spec_tell_volume(struct api *api, const struct msgpack_object *doc, const struct store_volume *old, struct pack *p)
+void spec_tell(const struct kind *k, const void *from, const void *to, struct buf *ret_fields)
+{
+	(void)kind_diff(k, from, to, &(struct pack){.out = ret_fields}, &(bool){false});
+}
+
+void spec_tell_volume(struct api *api, const struct msgpack_object *doc, const struct store_volume *old,
+		      struct buf *ret_fields)
 {
 	struct volume_spec from, to;
 
-	if (p->out->len > TOLD_BYTES_MAX)
-		return;
 	of_volume(api, old, old->name, &from);
 	of_document(api, doc, old->name, &from, &to);
-	tell(&disk_kind, &from, &to, p);
-}
-
-void spec_tell(const struct kind *k, const void *from, const void *to, struct pack *p)
-{
-	if (p->out->len <= TOLD_BYTES_MAX)
-		tell(k, from, to, p);
+	spec_tell(&disk_kind, &from, &to, ret_fields);
 }
 
 /* ---- results ---- */

@@ -21,14 +21,14 @@ void spec_show(struct api *api, const struct kind *k, const char *name, struct p
 /* [loop] Also packs `machine`. */
 void spec_show_vm(struct api *api, const struct store_vm *vm, struct pack *p);
 
-/* [loop] Into a map that has begun, pack what @doc changes of a VM that is there: `fields`, and `restart`: does it run,
- * and has some of that only when it starts anew? @v is what was read of @doc. Returns `restart`. */
+/* [loop] Append what @doc changes of an existing VM to @ret_fields, for struct reported_change. @v is what was read of
+ * @doc. True: the VM runs, and some of that takes effect only at its next start. */
 bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
-		  const struct store_vm *old, struct pack *p);
+		  const struct store_vm *old, struct buf *ret_fields);
 
-/* [loop] The same of a volume: `fields`. */
+/* [loop] The same of a volume. */
 void spec_tell_volume(struct api *api, const struct msgpack_object *doc, const struct store_volume *old,
-		      struct pack *p);
+		      struct buf *ret_fields);
 
 /* [loop] What spec_load_vm() will return once the flat document @doc is applied. */
 void spec_result_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
@@ -37,8 +37,8 @@ void spec_result_vm(struct api *api, const struct msgpack_object *doc, const str
 bool spec_result_volume(struct api *api, const struct msgpack_object *doc, const char *name, struct volume_spec *ret,
 			struct vm_spec *ret_vm);
 
-/* [any] `fields` for two specs of any kind. */
-void spec_tell(const struct kind *k, const void *from, const void *to, struct pack *p);
+/* [any] Append the differences of two specs of any kind to @ret_fields. */
+void spec_tell(const struct kind *k, const void *from, const void *to, struct buf *ret_fields);
 
 /* [loop] The `load`, `amend_yaml` and `is_embedded` operations of VMs and volumes (agent/api/kinds.h). */
 bool spec_load_vm(struct api *api, const char *name, void *ret);

@@ -42,9 +42,12 @@ int method_recovery_skip(struct api *api, const struct msgpack_object *params, s
 int method_recovery_plan(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_recovery_run(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
+extern const struct result node_drain_result, node_removal_result;
+
 /* clang-format off */
 #define MEMBERS_METHODS \
 	{"node.removal", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_node_removal, \
+	 .result = &node_removal_result, \
 	 .summary = "Read what remains to be done before the running node can be removed"}, \
 	{"node.evacuate", METHOD_DERIVED, VERB_DELETE, "node", params_evacuate, .is_strict = true, \
 	 .change = method_node_evacuate, .summary = "Move the node's replicas and images to other nodes"}, \

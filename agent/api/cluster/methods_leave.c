@@ -258,33 +258,56 @@ int method_node_evacuate(struct api *api, const struct msgpack_object *params, s
 	return body.cancel ? 0 : check_obstacles(&r, e);
 }
 
-/* Too few nodes remain for these. */
-static void pack_reduced(const struct removal *r, struct pack *out)
+struct reduced_volume {
+	const struct store_volume *volume;
+	uint32_t left;
+};
+
+#define S struct reduced_volume
+static const struct result_key reduced_keys[] = {
+	{"name", RESULT_STRING, VIA(volume, name)},
+	{"replicas_wanted", RESULT_INTEGER, VIA(volume, replicas)},
+	{"replicas_left", RESULT_INTEGER, FROM(left)},
+	{0},
+};
+#undef S
+static const struct result reduced_result = {"ReducedVolume", reduced_keys};
+
+static void put_reduced(const void *row, struct result_out *out)
 {
+	const struct removal *r = row;
 	size_t n;
 	const struct store_volume *volumes = node_volumes(r->api->node, &n);
 
-	pack_key(out, "reduced_volumes");
-	pack_array(out);
-	for (size_t i = 0; i < n; i++) {
-		if (!has_data(&volumes[i], r->node->node) || volumes[i].replicas <= count(r->others))
-			continue;
-		pack_map(out);
-		pack_kv_str(out, "name", volumes[i].name);
-		pack_kv_u64(out, "replicas_wanted", volumes[i].replicas);
-		pack_kv_u64(out, "replicas_left", count(r->others));
-		pack_end(out);
-	}
-	pack_end(out);
+	for (size_t i = 0; i < n; i++)
+		if (has_data(&volumes[i], r->node->node) && volumes[i].replicas > count(r->others))
+			result_put_row(out, &(struct reduced_volume){&volumes[i], count(r->others)});
 }
+
+struct node_reference {
+	const char *kind, *name, *text;
+};
+
+#define S struct node_reference
+static const struct result_key node_reference_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"name", RESULT_STRING, FROM(name)},
+	{"text", RESULT_STRING, FROM(text), .help = "what the removal means for the object"},
+	{0},
+};
+#undef S
+static const struct result node_reference_result = {"NodeReference", node_reference_keys};
 
 static void reference_cb(void *out, const char *kind, const char *name, const char *text)
 {
-	pack_map(out);
-	pack_kv_str(out, "kind", kind);
-	pack_kv_str(out, "name", name);
-	pack_kv_str(out, "text", text);
-	pack_end(out);
+	result_put_row(out, &(struct node_reference){kind, name, text});
+}
+
+static void put_references(const void *row, struct result_out *out)
+{
+	const struct removal *r = row;
+
+	method_node_references(r->api, r->node, reference_cb, out);
 }
 
 static uint64_t count_remaining(const struct removal *r)
@@ -298,36 +321,52 @@ static uint64_t count_remaining(const struct removal *r)
 	return left;
 }
 
+struct removal_row {
+	struct removal removal; /* first, for put_reduced() and put_references() */
+	struct store_node node;
+	bool is_up, is_down;
+	const char *obstacle, *step;
+	char progress[ANSWER_BYTES_MAX];
+	uint64_t nodes_left;
+	struct buf effects;
+};
+
+#define S struct removal_row
+static const struct result_key node_removal_keys[] = {
+	{"node", RESULT_STRING, FROM(node.name)},
+	{"up", RESULT_BOOLEAN, FROM(is_up)},
+	{"down", RESULT_BOOLEAN, FROM(is_down)},
+	{"leaving", RESULT_BOOLEAN, FROM(node.leaving)},
+	{"obstacle", RESULT_STRING | OR_NULL, FROM(obstacle), .help = "what only an administrator can resolve"},
+	{"step", RESULT_STRING, FROM(step), .values = "copy|drain|hand-over|remove", .help = "the next one"},
+	{"progress", RESULT_STRING, FROM(progress)},
+	{"nodes_left", RESULT_INTEGER, FROM(nodes_left)},
+	{"reduced_volumes", RESULT_OBJECT | AS_LIST, .put = put_reduced, .of = &reduced_result,
+	 .help = "too few nodes remain for these"},
+	{"references", RESULT_OBJECT | AS_LIST, .put = put_references, .of = &node_reference_result},
+	{"", RESULT_KEYS, FROM(effects), .of = &effects_result},
+	{0},
+};
+#undef S
+const struct result node_removal_result = {"NodeRemoval", node_removal_keys};
+
 int method_node_removal(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
-	char text[ANSWER_BYTES_MAX];
+	struct removal_row row = {0};
 	struct err obstacle = {0};
-	struct buf effects = {0};
-	struct store_node node;
-	struct removal r;
-	int rc = method_node_named(api, params, &node, e);
+	int rc = method_node_named(api, params, &row.node, e);
 
 	if (rc < 0)
 		return rc;
-	r = survey(api, &node);
-	pack_map(out);
-	pack_kv_str(out, "node", node.name);
-	pack_kv_bool(out, "up", method_node_is_up(api, node.node));
-	pack_kv_bool(out, "down", method_node_is_down(api, node.node));
-	pack_kv_bool(out, "leaving", node.leaving);
-	pack_kv_str(out, "obstacle", check_obstacles(&r, &obstacle) < 0 ? obstacle.text : NULL);
-	pack_kv_str(out, "step", step_of(&r, text));
-	pack_kv_str(out, "progress", text);
-	pack_kv_u64(out, "nodes_left", count_remaining(&r));
-	pack_reduced(&r, out);
-	pack_key(out, "references");
-	pack_array(out);
-	method_node_references(api, &node, reference_cb, out);
-	pack_end(out);
-	if (method_node_is_down(api, node.node))
-		dry_run_last_snapshots(api, &node, &effects);
-	effects_pack(&effects, out);
-	buf_free(&effects);
-	pack_end(out);
+	row.removal = survey(api, &row.node);
+	row.is_up = method_node_is_up(api, row.node.node);
+	row.is_down = method_node_is_down(api, row.node.node);
+	row.obstacle = check_obstacles(&row.removal, &obstacle) < 0 ? obstacle.text : nullptr;
+	row.step = step_of(&row.removal, row.progress);
+	row.nodes_left = count_remaining(&row.removal);
+	if (row.is_down)
+		dry_run_last_snapshots(api, &row.node, &row.effects);
+	result_pack(out, &node_removal_result, &row);
+	buf_free(&row.effects);
 	return 0;
 }

@@ -214,24 +214,47 @@ int method_node_address(struct api *api, const struct msgpack_object *params, st
 }
 /* ---- drain: asked again and again by whoever waits for its end ---- */
 
+struct drain_row {
+	const struct api *api;
+	struct node_guests left;
+	uint64_t shutdown_timeout_sec;
+	bool is_recording, has_lease;
+};
+
+static void put_migrations(const void *row, struct result_out *out)
+{
+	result_put_row(out, ((const struct drain_row *)row)->api->migrations);
+}
+
+#define S struct drain_row
+static const struct result_key node_drain_keys[] = {
+	{"node", RESULT_STRING, VIA(api, name)},
+	{"vms", RESULT_INTEGER, FROM(left.here), .help = "those that are still on the node; poll until it is 0"},
+	{"ended", RESULT_INTEGER, FROM(left.ended),
+	 .help = "those that have stopped, but are not yet placed elsewhere"},
+	{"shutdown_timeout_sec", RESULT_INTEGER, FROM(shutdown_timeout_sec), .help = "the longest of its VMs"},
+	{"recording", RESULT_BOOLEAN, FROM(is_recording), .help = "the cluster has not recorded the drain yet"},
+	{"has_lease", RESULT_BOOLEAN, FROM(has_lease),
+	 .help = "then also poll `node.show` while `departure` is pending"},
+	{"", RESULT_KEYS, .put = put_migrations, .of = &migrations_drain_result},
+	{0},
+};
+#undef S
+const struct result node_drain_result = {"NodeDrain", node_drain_keys};
+
 static int drain(struct api *api, bool draining, struct pack *out)
 {
-	struct node_guests left;
+	struct drain_row row = {.api = api};
 
 	if (node_is_draining(api->node) != draining)
 		log_info("%s", draining ? "draining this node: moving its VMs away and accepting no new ones"
 					: "this node accepts VMs again");
 	node_drain(api->node, draining);
-	node_left(api->node, &left);
-	pack_map(out);
-	pack_kv_str(out, "node", api->name);
-	pack_kv_u64(out, "vms", left.here);
-	pack_kv_u64(out, "ended", left.ended);
-	pack_kv_u64(out, "shutdown_timeout_sec", node_longest_shutdown(api->node) / USEC_PER_SEC);
-	pack_kv_bool(out, "recording", routine_drain_is_unrecorded(api));
-	pack_kv_bool(out, "has_lease", node_lease_valid(api->node));
-	migrations_drain_pack(api->migrations, out);
-	pack_end(out);
+	node_left(api->node, &row.left);
+	row.shutdown_timeout_sec = node_longest_shutdown(api->node) / USEC_PER_SEC;
+	row.is_recording = routine_drain_is_unrecorded(api);
+	row.has_lease = node_lease_valid(api->node);
+	result_pack(out, &node_drain_result, &row);
 	return 0;
 }
 

@@ -7,6 +7,21 @@
 
 #define SHOWN_BYTES_MAX (FRAME_BYTES_MAX / 4)
 
+struct effect_row {
+	const char *effect, *kind, *name, *text;
+};
+
+#define S struct effect_row
+static const struct result_key effect_keys[] = {
+	{"effect", RESULT_STRING, FROM(effect), .help = "such as restart, erase, no-failover or warning"},
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"name", RESULT_STRING, FROM(name)},
+	{"text", RESULT_STRING, FROM(text)},
+	{0},
+};
+#undef S
+static const struct result effect_result = {"Effect", effect_keys};
+
 void effect_add(struct buf *effects, enum effect effect, const char *kind, const char *name, const char *fmt, ...)
 {
 	static const char *const names[] = {[EFFECT_RESTART] = "restart",
@@ -23,7 +38,6 @@ void effect_add(struct buf *effects, enum effect effect, const char *kind, const
 					    [EFFECT_UNPROTECT] = "unprotect",
 					    [EFFECT_MOVE] = "move"};
 	char all[2 * ANSWER_BYTES_MAX], text[ANSWER_BYTES_MAX];
-	struct pack p = {.out = effects};
 	va_list ap;
 
 	if (!effects)
@@ -32,30 +46,45 @@ void effect_add(struct buf *effects, enum effect effect, const char *kind, const
 	(void)vsnprintf(all, sizeof all, fmt, ap);
 	va_end(ap);
 	text_fit(text, sizeof text, all);
-	pack_map(&p);
-	pack_kv_str(&p, "effect", names[effect]);
-	pack_kv_str(&p, "kind", kind);
-	pack_kv_str(&p, "name", name);
-	pack_kv_str(&p, "text", text);
-	pack_end(&p);
+	result_encode(&effect_result, &(struct effect_row){names[effect], kind, name, text}, effects);
 }
 
-void effects_pack(const struct buf *effects, struct pack *p)
+/* Puts the effects that fit a response, if @out is given. Returns the number of the others. */
+static size_t put_shown(const struct buf *effects, struct result_out *out)
 {
 	size_t omitted = 0;
 
-	if (effects->len == 0)
-		return;
-	pack_key(p, "effects");
-	pack_array(p);
 	for (size_t at = 0, n; at < effects->len; at += n) {
 		CHECK(unpack_scan(effects->data + at, effects->len - at, &n) == 0);
-		if (at < SHOWN_BYTES_MAX)
-			pack_raw(p, effects->data + at, n);
-		else
+		if (at >= SHOWN_BYTES_MAX)
 			omitted++;
+		else if (out)
+			pack_raw(result_put_value(out), effects->data + at, n);
 	}
-	pack_end(p);
+	return omitted;
+}
+
+static void put_effects(const void *effects, struct result_out *out)
+{
+	(void)put_shown(effects, out);
+}
+
+static void put_omitted(const void *effects, struct result_out *out)
+{
+	size_t omitted = put_shown(effects, nullptr);
+
 	if (omitted > 0)
-		pack_kv_u64(p, "effects_omitted", omitted);
+		result_put_u64(out, omitted);
+}
+
+static const struct result_key effects_keys[] = {
+	{"effects", RESULT_OBJECT | AS_LIST | OR_ABSENT, .put = put_effects, .of = &effect_result},
+	{"effects_omitted", RESULT_INTEGER | OR_ABSENT, .put = put_omitted},
+	{0},
+};
+const struct result effects_result = {"Impact", effects_keys};
+
+void effects_pack(const struct buf *effects, struct pack *p)
+{
+	result_pack_keys(p, &effects_result, effects);
 }

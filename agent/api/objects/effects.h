@@ -4,6 +4,7 @@
 #define KEDGE_AGENT_API_EFFECTS_H
 
 #include "proto/proto.h"
+#include "proto/result.h"
 
 enum effect {
 	EFFECT_RESTART,
@@ -24,6 +25,8 @@ enum effect {
 /* The text continues "KIND NAME". @effects may be NULL. */
 void effect_add(struct buf *effects, enum effect effect, const char *kind, const char *name, const char *fmt, ...)
 	KEDGE_PRINTF(5, 6);
+/* The keys `effects` and `effects_omitted`, for RESULT_KEYS. The row is the struct buf of effect_add(). */
+extern const struct result effects_result;
 /* Pack `effects` into an open map, unless there are none. */
 void effects_pack(const struct buf *effects, struct pack *p);
 

@@ -89,59 +89,86 @@ void readiness_include(struct readiness *whole, struct api *api, const struct ki
 	whole->state = part.state;
 }
 
-static void pack_health(const struct readiness *r, struct pack *p)
+static void put_state(const void *row, struct result_out *out)
 {
 	static const char *const states[] = {"ready", "progressing", "failed"};
-	static const char *const needs[] = {NULL, "restart", "resume", "others", "repair"};
 
-	pack_key(p, "health");
-	pack_map(p);
-	pack_kv_str(p, "state", states[r->state]);
-	pack_kv_str(p, "reason", r->reason[0] ? r->reason : NULL);
-	pack_kv_str(p, "needs", needs[r->need]);
-	if (r->in_effect)
-		pack_kv_u64(p, "revision", r->in_effect);
-	else
-		pack_kv_str(p, "revision", NULL);
-	pack_end(p);
+	result_put_text(out, states[((const struct readiness *)row)->state]);
 }
+
+static void put_need(const void *row, struct result_out *out)
+{
+	static const char *const needs[] = {nullptr, "restart", "resume", "others", "repair"};
+
+	result_put_text(out, needs[((const struct readiness *)row)->need]);
+}
+
+#define S struct readiness
+static const struct result_key readiness_keys[] = {
+	{"state", RESULT_STRING, .put = put_state, .values = "ready|progressing|failed",
+	 .help = "whether the definition is in effect"},
+	{"reason", RESULT_STRING | OR_NULL, FROM(reason), .help = "why it is not ready"},
+	{"needs", RESULT_STRING | OR_NULL, .put = put_need, .values = "restart|resume|others|repair",
+	 .help = "set if waiting does not help"},
+	{"revision", RESULT_INTEGER | OR_NULL, FROM(in_effect), .help = "the revision that is in effect"},
+	{0},
+};
+#undef S
+const struct result readiness_result = {"Health", readiness_keys};
 
 void readiness_pack(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p)
 {
 	const struct readiness r = readiness_of(api, ops, name);
 
-	pack_health(&r, p);
+	pack_key(p, "health");
+	result_pack(p, &readiness_result, &r);
 }
+
+struct object_health {
+	const char *kind;
+	char name[NAME_BYTES_MAX];
+	struct readiness health;
+};
+
+#define S struct object_health
+static const struct result_key object_health_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"name", RESULT_STRING, FROM(name)},
+	{"revision", RESULT_INTEGER, FROM(health.revision), .help = "of the spec"},
+	{"health", RESULT_OBJECT, FROM(health), .of = &readiness_result},
+	{0},
+};
+#undef S
+static const struct result object_health_result = {"ObjectHealth", object_health_keys};
+
+static const struct result_key health_list_keys[] = {
+	{"objects", RESULT_OBJECT | AS_STREAM, .of = &object_health_result},
+	{0},
+};
+const struct result health_list_result = {"HealthList", health_list_keys};
 
 static void pack_object(struct api *api, const struct kind_ops *ops, const struct msgpack_object *key, struct pack *p)
 {
-	char name[NAME_BYTES_MAX] = "";
-	struct readiness r = {0};
+	struct object_health o = {.kind = ops->kind->name};
 	struct store_resource row;
 
-	(void)unpack_str(unpack_key(key, "name"), name, sizeof name);
-	if (scope_check(api, api->caller, VERB_READ, ops->kind->name, name, &(struct err){0}) == 0 &&
-	    store_resource(api->store, ops->kind->name, name, &row))
-		r = readiness_of(api, ops, name);
+	(void)unpack_str(unpack_key(key, "name"), o.name, sizeof o.name);
+	if (scope_check(api, api->caller, VERB_READ, o.kind, o.name, &(struct err){0}) == 0 &&
+	    store_resource(api->store, o.kind, o.name, &row))
+		o.health = readiness_of(api, ops, o.name);
 	else
-		readiness_fail(&r, NEEDS_REPAIR, "not found");
-	pack_map(p);
-	pack_kv_str(p, "kind", ops->kind->name);
-	pack_kv_str(p, "name", name);
-	pack_kv_u64(p, "revision", r.revision);
-	pack_health(&r, p);
-	pack_end(p);
+		readiness_fail(&o.health, NEEDS_REPAIR, "not found");
+	result_pack(p, &object_health_result, &o);
 }
 
 int resource_health(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	const struct msgpack_object *objects = unpack_key(params, "objects");
+	unsigned position = 0;
 
 	if (unpack_count(objects) > OBJECTS_MAX)
 		return err_set(e, PROTO_E_TOO_MANY, "more than %d objects: split the request", OBJECTS_MAX);
-	pack_map(out);
-	pack_key(out, "objects");
-	pack_array(out);
+	(void)result_pack_until(out, &health_list_result, nullptr, &position);
 	for (size_t i = 0; i < unpack_count(objects); i++) {
 		const struct kind_ops *ops = kind_ops_of(unpack_at(objects, i), e);
 
@@ -149,7 +176,6 @@ int resource_health(struct api *api, const struct msgpack_object *params, struct
 			return e->code;
 		pack_object(api, ops, unpack_at(objects, i), out);
 	}
-	pack_end(out);
-	pack_end(out);
+	(void)result_pack_until(out, &health_list_result, nullptr, &position);
 	return 0;
 }

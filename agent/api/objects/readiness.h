@@ -33,11 +33,14 @@ void readiness_fail(struct readiness *r, enum readiness_need need, const char *f
 struct readiness readiness_of(struct api *api, const struct kind_ops *ops, const char *name);
 /* Let @whole take the state of its part, if that is worse. */
 void readiness_include(struct readiness *whole, struct api *api, const struct kind_ops *ops, const char *name);
+/* The value of `health`. The row is a struct readiness. */
+extern const struct result readiness_result;
 /* Pack `health` into an open map. */
 void readiness_pack(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p);
 
 /* The method resource.health. */
 extern const struct param params_health[];
+extern const struct result health_list_result;
 int resource_health(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 #endif

@@ -8,6 +8,7 @@
 #include "agent/api/kinds.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/apply/spec.h"
+#include "agent/api/apply/apply_result.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -212,15 +213,17 @@ static void add_put(const struct kind_ops *ops, const struct plan *plan, struct 
 		ops->accompany(plan, c);
 }
 
-static void report(const struct plan *plan, bool changed, struct pack *p)
+static void report(const struct plan *plan, bool changed, struct applying *a)
 {
-	pack_map(p);
-	pack_kv_str(p, "kind", plan->kind->name);
-	pack_kv_str(p, "name", plan->name);
-	pack_kv_str(p, "action", !plan->old ? "create" : changed ? "update" : "none");
+	struct reported_change change = {plan->kind->name, plan->name,
+					 !plan->old ? "create"
+					 : changed  ? "update"
+						    : "none",
+					 .exists = plan->old != nullptr};
+
 	if (plan->old)
-		spec_tell(plan->kind, plan->old, plan->spec, p);
-	pack_end(p);
+		spec_tell(plan->kind, plan->old, plan->spec, &change.fields);
+	apply_report(a, &change);
 }
 
 int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
@@ -254,7 +257,7 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 	if (rc == 0)
 		rc = features_admit(api, c, ops, spec, plan.places->project, e);
 	if (rc == 0)
-		report(&plan, changed, &c->applying->p);
+		report(&plan, changed, c->applying);
 	if (rc == 0 && changed) {
 		add_put(ops, &plan, c);
 		changed_values_add(api, ops, name, spec, c);
@@ -392,9 +395,7 @@ int resource_impact(struct api *api, const struct msgpack_object *params, struct
 		return e->code;
 	if (ops->deletion_effects)
 		ops->deletion_effects(api, key.name, &effects);
-	pack_map(out);
-	effects_pack(&effects, out);
-	pack_end(out);
+	result_pack(out, &effects_result, &effects);
 	buf_free(&effects);
 	return 0;
 }

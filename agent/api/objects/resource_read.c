@@ -17,57 +17,51 @@
 
 /* How a method presents objects. */
 struct format {
-	const char *key;
-	void (*pack)(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p);
+	const struct result *object, *page;
 	uint64_t limit; /* default; 0: everything or an error, for clients that do not paginate */
 	bool skips_embedded;
 };
 
-static void pack_number_or_nil(struct pack *p, const char *key, uint64_t number)
-{
-	pack_key(p, key);
-	if (number)
-		pack_u64(p, number);
-	else
-		pack_nil(p);
-}
+struct object {
+	struct api *api;
+	const struct kind_ops *ops;
+	const char *kind, *name;
+	const void *spec;
+	struct store_resource stored;
+};
 
-static void pack_reference(const struct resource_key *key, struct pack *p)
-{
-	if (!key->kind[0]) {
-		pack_nil(p);
-		return;
-	}
-	pack_map(p);
-	pack_kv_str(p, "kind", key->kind);
-	pack_kv_str(p, "name", key->name);
-	pack_end(p);
-}
+#define S struct resource_key
+static const struct result_key resource_key_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"name", RESULT_STRING, FROM(name)},
+	{0},
+};
+#undef S
+const struct result resource_key_result = {"Reference", resource_key_keys};
 
-static void pack_metadata(struct api *api, const char *kind, const char *name, struct pack *p)
-{
-	struct store_resource row;
+#define S struct object
+static const struct result_key metadata_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"name", RESULT_STRING, FROM(name)},
+	{"project", RESULT_STRING, FROM(stored.project)},
+	{"uid", RESULT_INTEGER | OR_NULL, FROM(stored.uid), .help = "distinguishes objects that had the same name"},
+	{"revision", RESULT_INTEGER | OR_NULL, FROM(stored.revision), .help = "of the spec"},
+	{"owner", RESULT_OBJECT, FROM(stored.owner), KNOWN(stored.owner.kind), .of = &resource_key_result,
+	 .help = "the object that manages it"},
+	{0},
+};
+#undef S
+static const struct result metadata_result = {"Metadata", metadata_keys};
 
-	(void)store_resource(api->store, kind, name, &row);
-	pack_kv_str(p, "kind", kind);
-	pack_kv_str(p, "name", name);
-	pack_kv_str(p, "project", row.project);
-	pack_number_or_nil(p, "uid", row.uid);
-	pack_number_or_nil(p, "revision", row.revision);
-	pack_key(p, "owner");
-	pack_reference(&row.owner, p);
-}
-
-static void pack_users(struct api *api, const char *kind, const char *name, struct pack *p)
+static void put_users(const void *row, struct result_out *out)
 {
+	const struct object *o = row;
 	struct resource_key users[USERS_SHOWN_MAX];
-	size_t n = store_resource_users(api->store, kind, name, users, ARRAY_LEN(users));
+	size_t n = store_resource_users(o->api->store, o->kind, o->name, users, ARRAY_LEN(users));
 
-	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		if (scope_shows(api, api->caller, users[i].kind, users[i].name))
-			pack_reference(&users[i], p);
-	pack_end(p);
+		if (scope_shows(o->api, o->api->caller, users[i].kind, users[i].name))
+			result_put_row(out, &users[i]);
 }
 
 void resource_pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p)
@@ -85,34 +79,86 @@ void resource_pack_status(struct api *api, const struct kind_ops *ops, const cha
 	buf_free(&stored);
 }
 
-static void pack_object(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p)
+static void put_spec(const void *row, struct result_out *out)
 {
-	pack_key(p, "used_by");
-	pack_users(api, ops->kind->name, name, p);
-	pack_key(p, "spec");
+	const struct object *o = row;
+	struct pack *p = result_put_value(out);
+
 	pack_map(p);
-	shape_pack(ops->kind, spec, false, p);
+	shape_pack(o->ops->kind, o->spec, false, p);
 	pack_end(p);
-	pack_key(p, "status");
-	resource_pack_status(api, ops, name, p);
-	readiness_pack(api, ops, name, p);
 }
 
-static void pack_yaml(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p)
+static void put_status(const void *row, struct result_out *out)
 {
+	const struct object *o = row;
+
+	resource_pack_status(o->api, o->ops, o->name, result_put_value(out));
+}
+
+static void put_health(const void *row, struct result_out *out)
+{
+	const struct object *o = row;
+	const struct readiness r = readiness_of(o->api, o->ops, o->name);
+
+	result_put_row(out, &r);
+}
+
+static const struct result_key resource_keys[] = {
+	{"", RESULT_KEYS, .of = &metadata_result},
+	{"used_by", RESULT_OBJECT | AS_LIST, .put = put_users, .of = &resource_key_result,
+	 .help = "the first 64 objects that refer to it"},
+	{"spec", RESULT_OBJECT, .put = put_spec, .help = "a document that can be applied again"},
+	{"status", RESULT_OBJECT, .put = put_status},
+	{"health", RESULT_OBJECT, .put = put_health, .of = &readiness_result},
+	{0},
+};
+const struct result resource_result = {"Resource", resource_keys};
+
+static void put_yaml(const void *row, struct result_out *out)
+{
+	const struct object *o = row;
 	struct buf text = {0};
 
-	(void)name;
-	kind_write(ops->kind, spec, &text);
-	if (ops->amend_yaml)
-		ops->amend_yaml(api, spec, &text);
+	kind_write(o->ops->kind, o->spec, &text);
+	if (o->ops->amend_yaml)
+		o->ops->amend_yaml(o->api, o->spec, &text);
 	buf_append(&text, "", 1);
-	pack_kv_str(p, "text", (const char *)text.data);
+	result_put_text(out, (const char *)text.data);
 	buf_free(&text);
 }
 
-static const struct format as_objects = {"resources", pack_object, .limit = PAGE_OBJECTS_DEFAULT};
-static const struct format as_yaml = {"documents", pack_yaml, .skips_embedded = true};
+static const struct result_key document_keys[] = {
+	{"", RESULT_KEYS, .of = &metadata_result},
+	{"text", RESULT_STRING, .put = put_yaml, .help = "YAML that would create the object again"},
+	{0},
+};
+static const struct result document_result = {"Document", document_keys};
+
+struct page {
+	const char *next;
+};
+
+#define S struct page
+static const struct result_key resource_list_keys[] = {
+	{"resources", RESULT_OBJECT | AS_STREAM, .of = &resource_result, .help = "500 per page by default"},
+	{"next", RESULT_STRING | OR_NULL, FROM(next), .help = "the parameter `after` for the next page"},
+	{0},
+};
+#undef S
+const struct result resource_list_result = {"ResourceList", resource_list_keys};
+
+#define S struct page
+static const struct result_key document_list_keys[] = {
+	{"documents", RESULT_OBJECT | AS_STREAM, .of = &document_result},
+	{"next", RESULT_STRING | OR_NULL, FROM(next), .help = "the parameter `after` for the next page"},
+	{0},
+};
+#undef S
+const struct result document_list_result = {"DocumentList", document_list_keys};
+
+static const struct format as_objects = {&resource_result, &resource_list_result, .limit = PAGE_OBJECTS_DEFAULT};
+static const struct format as_yaml = {&document_result, &document_list_result, .skips_embedded = true};
 
 /* Documents of the default project name no project. */
 static void name_project(struct api *api, const struct kind *k, const char *name, void *spec)
@@ -127,16 +173,15 @@ static bool pack_one(struct api *api, const struct kind_ops *ops, const char *na
 		     struct pack *p)
 {
 	void *spec = xcalloc(1, ops->kind->size);
+	struct object o = {.api = api, .ops = ops, .kind = ops->kind->name, .name = name, .spec = spec};
 	bool exists = kind_load(api, ops, name, spec);
 
 	if (exists) {
 		if (ops->redact)
 			ops->redact(api, spec);
 		name_project(api, ops->kind, name, spec);
-		pack_map(p);
-		pack_metadata(api, ops->kind->name, name, p);
-		format->pack(api, ops, name, spec, p);
-		pack_end(p);
+		(void)store_resource(api->store, o.kind, name, &o.stored);
+		result_pack(p, format->object, &o);
 	}
 	free(spec);
 	return exists;
@@ -197,16 +242,12 @@ static bool has_label(struct api *api, const char *kind, const char *name, const
 
 static void begin_page(const struct format *format, struct listing *l)
 {
-	pack_map(&l->p);
-	pack_key(&l->p, format->key);
-	pack_array(&l->p);
+	CHECK(!result_pack_until(&l->p, format->page, nullptr, &l->position));
 }
 
-static int end_page(struct listing *l, const char *next)
+static int end_page(const struct format *format, struct listing *l, const char *next)
 {
-	pack_end(&l->p);
-	pack_kv_str(&l->p, "next", next);
-	pack_end(&l->p);
+	CHECK(result_pack_until(&l->p, format->page, &(struct page){next}, &l->position));
 	return 0;
 }
 
@@ -224,7 +265,7 @@ static int fill_page(struct api *api, const struct kind_ops *ops, const struct f
 			break;
 		/* A full page ends right after its last object, so `next` is never a hidden name. */
 		if (limit && (l->next >= limit || l->p.out->len >= PAGE_BYTES))
-			return end_page(l, l->after);
+			return end_page(format, l, l->after);
 		if (is_listed(api, ops, names[i], format) &&
 		    (!label[0] || has_label(api, ops->kind->name, names[i], label)))
 			l->next += pack_listed(api, ops, names[i], format, &l->p);
@@ -234,7 +275,7 @@ static int fill_page(struct api *api, const struct kind_ops *ops, const struct f
 		if (clock_boottime() >= l->until)
 			return METHOD_GOES_ON;
 	}
-	return end_page(l, NULL);
+	return end_page(format, l, NULL);
 }
 
 static int list(struct api *api, const struct msgpack_object *params, const struct format *format, struct listing *l,
@@ -277,5 +318,5 @@ int resource_get_yaml(struct api *api, const struct msgpack_object *params, stru
 	if (!unpack_is_str(name) || unpack_str(name, empty, sizeof empty))
 		return list(api, params, &as_yaml, l, e);
 	begin_page(&as_yaml, l);
-	return pack_named(api, params, &as_yaml, &l->p, e) < 0 ? e->code : end_page(l, NULL);
+	return pack_named(api, params, &as_yaml, &l->p, e) < 0 ? e->code : end_page(&as_yaml, l, NULL);
 }

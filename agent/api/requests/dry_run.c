@@ -380,24 +380,42 @@ void dry_run_describe(struct api *api, const char *name, const struct msgpack_ob
 			rows[i].describe(&c);
 }
 
+struct dry_run_row {
+	bool is_dry_run;
+	const struct buf *effects;
+	const struct msgpack_object *warnings, *manual;
+};
+
+static void put_warnings(const void *row, struct result_out *out)
+{
+	result_put_copy(out, ((const struct dry_run_row *)row)->warnings);
+}
+
+static void put_manual(const void *row, struct result_out *out)
+{
+	result_put_copy(out, ((const struct dry_run_row *)row)->manual);
+}
+
 /* The rest of the real result is withheld: it names jobs that do not exist, and may hold a secret. */
+#define S struct dry_run_row
+static const struct result_key dry_run_keys[] = {
+	{"dry_run", RESULT_BOOLEAN, FROM(is_dry_run)},
+	{"", RESULT_KEYS, BEHIND(effects), .of = &effects_result},
+	{"warnings", RESULT_STRING | AS_LIST, .put = put_warnings, WHEN(warnings), .help = "as in the real result"},
+	{"manual", RESULT_STRING | AS_LIST, .put = put_manual, WHEN(manual), .help = "as in the real result"},
+	{0},
+};
+#undef S
+const struct result dry_run_result = {"DryRun", dry_run_keys};
+
 void dry_run_pack(const struct buf *effects, const struct buf *planned, struct pack *out)
 {
-	static const char *const kept[] = {"warnings", "manual"};
 	struct unpack u = {0};
 
 	if (planned && planned->len > 0)
 		CHECK(unpack_open(&u, planned->data, planned->len) == 0);
-	pack_map(out);
-	pack_kv_bool(out, "dry_run", true);
-	effects_pack(effects, out);
-	for (size_t i = 0; i < ARRAY_LEN(kept); i++) {
-		if (!unpack_key(u.root, kept[i]))
-			continue;
-		pack_key(out, kept[i]);
-		pack_copy(out, unpack_key(u.root, kept[i]));
-	}
-	pack_end(out);
+	result_pack(out, &dry_run_result,
+		    &(struct dry_run_row){true, effects, unpack_key(u.root, "warnings"), unpack_key(u.root, "manual")});
 	unpack_free(&u);
 }
 

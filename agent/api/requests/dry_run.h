@@ -37,6 +37,8 @@ void dry_run_last_replicas(struct api *api, const struct store_node *node, struc
 /* ctl_work.c: the refusal that the store would give to @c, if any. */
 [[nodiscard]] int ctl_try(const struct request *r, const struct change *c, struct err *e);
 
+/* The result of every method whose name begins with DRY_RUN, whatever its row says. */
+extern const struct result dry_run_result;
 /* Pack the result of a dry run. It repeats the warnings in @planned, the result of the real run, which may be NULL. */
 void dry_run_pack(const struct buf *effects, const struct buf *planned, struct pack *out);
 

@@ -43,6 +43,7 @@ static struct dry_run *add_dry_run(const struct method *m)
 {
 	CHECK(n_dry_runs < ARRAY_LEN(dry_runs));
 	dry_runs[n_dry_runs].method = *m;
+	dry_runs[n_dry_runs].method.result = &dry_run_result;
 	return &dry_runs[n_dry_runs++];
 }
 

@@ -27,6 +27,8 @@
 #include "base/codec.h"
 #include "store/volumes/rollback.h"
 #include "agent/node/links.h"
+#include "agent/api/objects/effects.h"
+#include "agent/api/apply/apply_result.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -465,21 +467,22 @@ const struct method core_methods[] = {
 	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
 	 .scope = SCOPE_FILTERED, .summary = "Describe the methods"},
 	{"resource.get", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_get,
-	 .scope = SCOPE_FILTERED, .summary = "Read a resource"},
+	 .scope = SCOPE_FILTERED, .result = &resource_result, .summary = "Read a resource"},
 	{"resource.list", METHOD_READ, VERB_READ, NULL, params_list, .is_strict = true, .list = resource_list,
-	 .scope = SCOPE_FILTERED, .summary = "List the resources of a kind"},
+	 .scope = SCOPE_FILTERED, .result = &resource_list_result, .summary = "List the resources of a kind"},
 	{"resource.health", METHOD_READ, VERB_READ, "cluster", params_health, .is_strict = true,
-	 .read = resource_health, .scope = SCOPE_FILTERED, .summary = "Read whether resources are in effect"},
+	 .read = resource_health, .scope = SCOPE_FILTERED, .result = &health_list_result,
+	 .summary = "Read whether resources are in effect"},
 	{"resource.impact", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_impact,
-	 .scope = SCOPE_FILTERED, .summary = "List the effects of deleting a resource"},
+	 .scope = SCOPE_FILTERED, .result = &effects_result, .summary = "List the effects of deleting a resource"},
 	{"resource.apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .is_strict = true, .change = apply_resources,
-	 .scope = SCOPE_FILTERED, .summary = "Create or update resources"},
+	 .scope = SCOPE_FILTERED, .result = &apply_result, .summary = "Create or update resources"},
 	{"node.list", METHOD_READ, VERB_READ, "node", .read = node_list, .scope = SCOPE_FILTERED,
 	 .summary = "List the nodes"},
 	{"node.show", METHOD_READ, VERB_READ, "node", params_name, .read = node_show, .summary = "Read a node"},
 	{"vm.list", METHOD_READ, VERB_READ, "vm", .list = vm_list, .scope = SCOPE_FILTERED, .summary = "List the VMs"},
 	{"get", METHOD_READ, VERB_READ, NULL, params_get, .list = resource_get_yaml, .scope = SCOPE_FILTERED,
-	 .summary = "Read resources as YAML"},
+	 .result = &document_list_result, .summary = "Read resources as YAML"},
 	{"vm.show", METHOD_READ, VERB_READ, "vm", params_name, .read = vm_show, .scope = SCOPE_NAMED,
 	 .summary = "Read a VM"},
 	{"volume.list", METHOD_READ, VERB_READ, "volume", .list = volume_list, .scope = SCOPE_FILTERED,
@@ -501,9 +504,9 @@ const struct method core_methods[] = {
 	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack,
 	 .summary = "Confirm that the node is powered off"},
 	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain, .on_core = true,
-	 .summary = "Restart the node's VMs on other nodes"},
+	 .result = &node_drain_result, .summary = "Restart the node's VMs on other nodes"},
 	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain, .on_core = true,
-	 .summary = "Let the node accept VMs again"},
+	 .result = &node_drain_result, .summary = "Let the node accept VMs again"},
 	{"node.devices", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .local = method_node_devices,
 	 .on_core = true, .summary = "List the node's USB and PCI hardware"},
 	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove,
@@ -558,7 +561,7 @@ const struct method core_methods[] = {
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = method_token_create,
 	 .applied = method_token_created, .summary = "Create a join token"},
 	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED,
-	 .summary = "Create or update resources, in either shape"},
+	 .result = &apply_result, .summary = "Create or update resources, in either shape"},
 	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete,
 	 .is_derived = kinds_own_vms, .scope = SCOPE_FILTERED, .summary = "Delete a resource"},
 	{"vm.console", METHOD_GUEST, VERB_OPERATE, "vm", params_console, .local = method_vm_console,
@@ -571,7 +574,8 @@ const struct method core_methods[] = {
 	 .on_core = true},
 	{"vm.answers", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = vm_answers, .on_core = true},
 	{"vm.start", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_start,
-	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED, .summary = "Start the VM"},
+	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED, .result = &vm_started_result,
+	 .summary = "Start the VM"},
 	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_stop, .change = vm_stop, .scope = SCOPE_NAMED,
 	 .summary = "Shut the VM down; it stays stopped"},
 	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED,

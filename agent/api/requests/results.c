@@ -17,6 +17,7 @@ void results_describe(struct pack *p)
 	struct pack schemas = {.out = &packed};
 	struct unpack u;
 
+	result_collect(&dry_run_result, &all);
 	for (size_t i = 0; method_at(i); i++)
 		if (method_at(i)->result)
 			result_collect(method_at(i)->result, &all);

@@ -31,11 +31,12 @@ void placement_pack_profile(struct api *api, const struct store_node *node, stru
 
 /* ---- placement_admission.c ---- */
 
-/* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result.
+/* Refuse the proposals, or accept them; then @ret_warning gets a terminated text, which may be empty.
  * @documents: of the request, or NULL. If they change node profiles, the rules of @proposals are resolved again. */
 [[nodiscard]] int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n,
-				  const struct msgpack_object *documents, struct pack *result, struct buf *effects,
+				  const struct msgpack_object *documents, struct buf *ret_warning, struct buf *effects,
 				  struct err *e);
+extern const struct result vm_started_result;
 [[nodiscard]] int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
 					struct err *e);
 /* Then starts are serialized, so that two are not admitted to the same capacity. */

@@ -105,10 +105,9 @@ static void resolve_again(const struct node *supposed, const struct msgpack_obje
 }
 
 int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, const struct msgpack_object *documents,
-		    struct pack *result, struct buf *effects, struct err *e)
+		    struct buf *ret_warning, struct buf *effects, struct err *e)
 {
 	char text[ANSWER_BYTES_MAX];
-	struct buf warning = {0};
 	struct node *supposed;
 	struct admission a;
 	int rc = node_admit(api->node, proposals, n, &a, e);
@@ -125,20 +124,29 @@ int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, co
 		a.stranding = node_supposed_stranding(api->node, supposed, proposals, n);
 	}
 	placement_add_effect(api, &a, effects);
-	warn_of_selectors(supposed ? supposed : api->node, proposals, n, &warning);
+	warn_of_selectors(supposed ? supposed : api->node, proposals, n, ret_warning);
 	node_supposed_free(supposed);
 	if (a.shortfall_bytes > 0)
-		buf_printf(&warning, "%s%s", warning.len ? ". Also, " : "", text);
-	buf_append(&warning, "", 1);
-	if (warning.len > 1)
-		pack_kv_str(result, "warning", (const char *)warning.data);
-	buf_free(&warning);
+		buf_printf(ret_warning, "%s%s", ret_warning->len ? ". Also, " : "", text);
+	buf_append(ret_warning, "", 1);
 	return 0;
 }
 
+struct started {
+	const char *warning;
+};
+
+#define S struct started
+static const struct result_key vm_started_keys[] = {
+	{"warning", RESULT_STRING | OR_ABSENT, FROM(warning), .help = "from admission control"},
+	{0},
+};
+#undef S
+const struct result vm_started_result = {"VmStarted", vm_started_keys};
+
 int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	struct pack result = {.out = &c->result};
+	struct buf warning = {0};
 	char name[NAME_BYTES_MAX] = "";
 	struct vm_proposal proposal;
 	int rc;
@@ -146,8 +154,8 @@ int placement_admit_start(struct api *api, const struct msgpack_object *params, 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	if (!node_propose_start(api->node, name, &proposal))
 		return 0;
-	pack_map(&result);
-	rc = placement_admit(api, &proposal, 1, NULL, &result, NULL, e);
-	pack_end(&result);
+	rc = placement_admit(api, &proposal, 1, NULL, &warning, NULL, e);
+	result_encode(&vm_started_result, &(struct started){(const char *)warning.data}, &c->result);
+	buf_free(&warning);
 	return rc;
 }
