@@ -35,6 +35,7 @@ void store_refuse(struct store_result *r, int code, const char *fmt, ...)
 
 	CHECK(code < 0);
 	r->code = code;
+	r->keys = (struct err_keys){0};
 	va_start(ap, fmt);
 	(void)vsnprintf(r->text, sizeof r->text, fmt, ap);
 	va_end(ap);

@@ -339,6 +339,9 @@ bool store_volume_is_decided(const struct store_volume *v, struct store_result *
 void store_event_add(struct store *s, const char *kind, const char *object, const char *fmt, ...) KEDGE_PRINTF(4, 5);
 
 void store_refuse(struct store_result *r, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+/* session.c: add a remedy to the refusal, as err_suggest() does. */
+void store_suggest(struct store_result *r, const char *method, const char *name, const char *fmt, ...)
+	KEDGE_PRINTF(4, 5);
 
 /* migration.c */
 void store_apply_migration_begin(struct store *s, const struct command_migration_begin *c, struct store_result *r);

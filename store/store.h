@@ -33,11 +33,14 @@ struct store;
 struct store_result {
 	int code; /* 0 or a PROTO_E_* */
 	char text[ANSWER_BYTES_MAX];
-	bool is_modified; /* the conflict is a failed precondition */
+	bool is_modified;     /* the conflict is a failed precondition */
+	struct err_keys keys; /* the remedy, which the state does not keep for a retry */
 };
 
 /* [any] Never NULL. */
 const struct err_keys *store_result_keys(const struct store_result *r);
+/* [any] Set @e to the refusal in @r, if there is one, and return its code. */
+int store_result_error(const struct store_result *r, struct err *e);
 
 struct store_node {
 	uint32_t node;

@@ -18,7 +18,8 @@ TYPE(call, FLEET_CALL, F(U64, id), F(STR, site), F(STR, user), F(U32, role), F(S
 #undef S
 #define S struct fleet_reply
 TYPE(reply, FLEET_REPLY, F(U64, id), F(U32, error), F(STR, text), F(BIN, result), F(BOOL, has_keys),
-     F(STR, keys.detail), F(STR, keys.field));
+     F(STR, keys.detail), F(STR, keys.field), F(STR, keys.remedy.method), F(STR, keys.remedy.name),
+     F(STR, keys.remedy.param), F(STR, keys.remedy.value), F(U32, keys.advice_bytes));
 #undef S
 #define S struct fleet_ping
 TYPE(ping, FLEET_PING, F(U32, reserved));

@@ -414,10 +414,9 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT total(points), 0 FROM repositories WHERE target=?", "s", target);
 
 	if (store_read_stamp(s, st).count > 0 && store_target_key_is_unsaved(s, target)) {
-		store_refuse(r, PROTO_E_CONFLICT,
-			     "backup-target '%s' has the only copy of the key to its backups; run `kedge backup key "
-			     "export %s` first",
-			     target, target);
+		store_refuse(r, PROTO_E_CONFLICT, "backup-target '%s' has the only copy of the key to its backups",
+			     target);
+		store_suggest(r, "backup.export_key", target, "; run `kedge backup key export %s` first", target);
 		return false;
 	}
 	st = sql_query(&s->q, "SELECT count(*), 0 FROM backup_watches WHERE target=? AND held_before", "s", target);

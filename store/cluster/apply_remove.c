@@ -10,6 +10,13 @@
 
 /* ---- VMs ---- */
 
+static void refuse_until_fenced(const struct store_node *node, const char *vm, struct store_result *r)
+{
+	store_refuse(r, PROTO_E_CONFLICT,
+		     "node '%s': VM '%s' may still be running there; if the node is permanently off", node->name, vm);
+	store_suggest(r, "node.fence_ack", node->name, ", run `kedge node fence-ack %s`", node->name);
+}
+
 /* P2: what may still run there keeps it a member, until its end is known or an administrator vouches for it. */
 static void check_vms(struct store *s, const struct store_node *node, struct store_result *r)
 {
@@ -23,10 +30,7 @@ static void check_vms(struct store *s, const struct store_node *node, struct sto
 			store_refuse(r, PROTO_E_CONFLICT, "node '%s' exports volume '%s'; unexport it first",
 				     node->name, name + strlen(STORE_EXPORT));
 		else if (vms[i].owner == node->node)
-			store_refuse(r, PROTO_E_CONFLICT,
-				     "node '%s': VM '%s' may still be running there; if the node is permanently off, "
-				     "run `kedge node fence-ack %s`",
-				     node->name, name, node->name);
+			refuse_until_fenced(node, name, r);
 	}
 	free(vms);
 }

@@ -3,6 +3,8 @@
 #include "store/internal.h"
 #include "store/database/trial.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #define ANSWER_MODIFIED (-2004) /* stored for PROTO_E_CONFLICT with DETAIL_MODIFIED */
@@ -51,9 +53,31 @@ static bool find(struct store *s, uint64_t id, uint64_t *ret_num_max)
 
 const struct err_keys *store_result_keys(const struct store_result *r)
 {
-	static const struct err_keys modified = {.detail = DETAIL_MODIFIED}, none;
+	static const struct err_keys modified = {.detail = DETAIL_MODIFIED};
 
-	return r->code == PROTO_E_CONFLICT && r->is_modified ? &modified : &none;
+	return r->code == PROTO_E_CONFLICT && r->is_modified ? &modified : &r->keys;
+}
+
+int store_result_error(const struct store_result *r, struct err *e)
+{
+	if (r->code && e) {
+		(void)err_set(e, r->code, "%s", r->text);
+		e->keys = *store_result_keys(r);
+	}
+	return r->code;
+}
+
+void store_suggest(struct store_result *r, const char *method, const char *name, const char *fmt, ...)
+{
+	size_t n = strlen(r->text);
+	va_list ap;
+
+	va_start(ap, fmt);
+	(void)vsnprintf(r->text + n, sizeof r->text - n, fmt, ap);
+	va_end(ap);
+	text_fit(r->keys.remedy.method, sizeof r->keys.remedy.method, method);
+	text_fit(r->keys.remedy.name, sizeof r->keys.remedy.name, name);
+	r->keys.advice_bytes = (uint32_t)(strlen(r->text) - n);
 }
 
 /* Only an answer that was stored at an earlier level has to be recognized by its text. */
@@ -72,7 +96,7 @@ bool store_session_answered(struct store *s, uint64_t session, uint64_t num, str
 	bool found = false;
 
 	while (sql_row(&s->q, st)) {
-		ret->code = sqlite3_column_int(st, 0);
+		*ret = (struct store_result){.code = sqlite3_column_int(st, 0)};
 		sql_str(st, 1, ret->text, sizeof ret->text);
 		decode_answer(s, ret);
 		found = true;

@@ -99,12 +99,15 @@ static void check_active(struct store *s, const struct command_job_create *c, st
 				     "ssus", c->kind, c->object, (uint64_t)JOB_RUNNING, project);
 
 	while (sql_row(&s->q, st))
-		if (sqlite3_column_text(st, 1))
-			store_refuse(r, PROTO_E_EXISTS, "%s of '%s' is already in progress (kedge job show %s)",
-				     c->kind, c->object, sqlite3_column_text(st, 1));
-		else if (sql_u64(st, 0) >= JOBS_ACTIVE_MAX)
+		if (sqlite3_column_text(st, 1)) {
+			const char *id = (const char *)sqlite3_column_text(st, 1);
+
+			store_refuse(r, PROTO_E_EXISTS, "%s of '%s' is already in progress", c->kind, c->object);
+			store_suggest(r, "job.show", id, " (kedge job show %s)", id);
+		} else if (sql_u64(st, 0) >= JOBS_ACTIVE_MAX) {
 			store_refuse(r, PROTO_E_TOO_MANY, "the limit of %d active jobs is reached (kedge job ls)",
 				     JOBS_ACTIVE_MAX);
+		}
 }
 
 void store_apply_job_create(struct store *s, const struct command_job_create *c, struct store_result *r)

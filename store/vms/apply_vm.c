@@ -186,8 +186,8 @@ void store_apply_vm_restart(struct store *s, const struct command_vm_restart *c,
 	if (!must_find(s, c->name, &vm, r))
 		return;
 	if (!vm.spec.run) {
-		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is stopped; start it with `kedge vm start %s`", c->name,
-			     c->name);
+		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is stopped", c->name);
+		store_suggest(r, "vm.start", c->name, "; start it with `kedge vm start %s`", c->name);
 		return;
 	}
 	sql_write(&s->q, "UPDATE placements SET end_gen=gen, end_hard=?, fails=0 WHERE tenant='default' AND vm=?", "us",

@@ -42,8 +42,8 @@ int store_check_unprotected(struct store *s, const char *kind, const char *name,
 		return err_set(e, PROTO_E_CONFLICT, "%s '%s' is protected: apply it with protect: false first", kind,
 			       name);
 	if (strcmp(kind, "vm") == 0 && store_is_isolated(s, name))
-		return err_set(e, PROTO_E_CONFLICT, "vm '%s' is isolated: stop it, and run kedge vm reconnect first",
-			       name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "vm '%s' is isolated", name), "vm.reconnect", name,
+				   ": stop it, and run kedge vm reconnect first");
 	return 0;
 }
 

@@ -53,6 +53,13 @@ void store_repository_directory(struct store *s, const struct repository_key *ke
 		sql_str(st, 0, ret, NAME_BYTES_MAX);
 }
 
+static void refuse_until(struct store_result *r, const char *vm, const char *cause, const char *method,
+			 const char *options)
+{
+	store_refuse(r, PROTO_E_CONFLICT, "VM '%s' %s", vm, cause);
+	store_suggest(r, method, vm, "; run `kedge vm %s %s%s` first", method + strlen("vm."), vm, options);
+}
+
 static bool is_enabled(const struct store *s, struct store_result *r)
 {
 	if (s->level < FEATURE_RENAME)
@@ -181,11 +188,9 @@ static bool may_rename(struct store *s, const struct command_vm_rename *c, struc
 	else if (store_has_vm(s, c->to, true))
 		store_refuse(r, PROTO_E_EXISTS, "VM '%s' already exists", c->to);
 	else if (ret->owner || ret->spec.run)
-		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is not stopped; run `kedge vm stop %s --wait` first",
-			     c->name, c->name);
+		refuse_until(r, c->name, "is not stopped", "vm.stop", " --wait");
 	else if (store_is_isolated(s, c->name))
-		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is isolated; run `kedge vm reconnect %s` first", c->name,
-			     c->name);
+		refuse_until(r, c->name, "is isolated", "vm.reconnect", "");
 	else if (s->level < FEATURE_SITE_NOTES && store_site_role(s, c->name) != SITE_ACTIVE)
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is a standby, which keeps the name of its original",
 			     c->name);

@@ -58,9 +58,9 @@ bool store_volume_is_decided(const struct store_volume *v, struct store_result *
 	if (v->findings.damage.undecided == 0)
 		return true;
 	store_refuse(r, PROTO_E_CONFLICT,
-		     "volume '%s': its replicas differ, and any of them may have the only correct data; "
-		     "decide first with `kedge volume verify %s --primary-wins`",
-		     v->name, v->name);
+		     "volume '%s': its replicas differ, and any of them may have the only correct data", v->name);
+	store_suggest(r, "volume.verify", v->name, "; decide first with `kedge volume verify %s --primary-wins`",
+		      v->name);
 	return false;
 }
 

@@ -93,9 +93,9 @@ static int check_vm(struct store *s, const char *name, struct err *e)
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is being deleted", name);
 	case VM_IS_ISOLATED:
 	case VM_IS_ISOLATED_STANDBY:
-		return err_set(e, PROTO_E_CONFLICT,
-			       "VM '%s' is isolated, and its disks are evidence; run `kedge vm reconnect %s` first",
-			       name, name);
+		return err_suggest(
+			e, err_set(e, PROTO_E_CONFLICT, "VM '%s' is isolated, and its disks are evidence", name),
+			"vm.reconnect", name, "; run `kedge vm reconnect %s` first", name);
 	case VM_IS_TEST_COPY:
 	case VM_IS_STANDBY:
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is a standby, which follows its original; change that",
@@ -107,8 +107,8 @@ static int check_vm(struct store *s, const char *name, struct err *e)
 		break;
 	}
 	if (vm.owner || vm.spec.run)
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is not stopped; run `kedge vm stop %s --wait` first", name,
-			       name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "VM '%s' is not stopped", name), "vm.stop", name,
+				   "; run `kedge vm stop %s --wait` first", name);
 	return 0;
 }
 

@@ -66,7 +66,7 @@ int apply_check_quotas(struct api *api, const struct change *c, struct err *e)
 
 	if (c->n_bodies > 0 && (store_has_projects(api->store) || defines_project(c->applying->places.documents)))
 		store_try_quotas(api->store, c->n_bodies, &c->bodies, &r);
-	return r.code ? err_detail(e, err_set(e, r.code, "%s", r.text), store_result_keys(&r)->detail) : 0;
+	return store_result_error(&r, e);
 }
 
 /* A container that gets another image is stopped before the real request, but not before its dry run. */
@@ -99,5 +99,5 @@ int apply_try(struct api *api, const struct change *c, struct err *e)
 	buf_append(&trial.bodies, c->bodies.data, c->bodies.len);
 	store_try(api->store, trial.n_bodies + c->n_bodies, &trial.bodies, &r);
 	buf_free(&trial.bodies);
-	return r.code ? err_detail(e, err_set(e, r.code, "%s", r.text), store_result_keys(&r)->detail) : 0;
+	return store_result_error(&r, e);
 }

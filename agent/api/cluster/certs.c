@@ -243,8 +243,8 @@ static int check_members(struct api *api, const struct store_pki *record, bool f
 			return err_set(e, PROTO_E_CONFLICT, "the key of %s is not pinned yet; try again in a moment",
 				       row->name);
 		if (!is_up && !force && store_node_is_off(row))
-			return err_set(e, PROTO_E_CONFLICT, "%s is asleep; run kedge node wake %s first", row->name,
-				       row->name);
+			return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "%s is asleep", row->name), "node.wake",
+					   row->name, "; run kedge node wake %s first", row->name);
 		if (!is_up && !force)
 			return err_set(
 				e, PROTO_E_CONFLICT,

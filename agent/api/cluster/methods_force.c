@@ -45,10 +45,9 @@ static int may_force(struct api *api, const struct store_volume *v, node_id_t no
 	struct store_vm user;
 
 	if (v->vm[0] && store_vm(api->store, v->vm, &user) && user.is_export && user.owner)
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"volume '%s' is exported; run `kedge volume unexport %s` first and export it again afterwards",
-			v->name, v->name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "volume '%s' is exported", v->name),
+				   "volume.unexport", v->name,
+				   "; run `kedge volume unexport %s` first and export it again afterwards", v->name);
 	/* One that is given up is there until its node has seen for some time that others are. */
 	if (!r || (r->leaving && (v->deleting || status_of(api, v, node).incarnation == 0)))
 		return err_set(e, PROTO_E_CONFLICT, "volume '%s' has no replica on that node (kedge volume show %s)",
@@ -175,7 +174,8 @@ int method_volume_force(struct api *api, const struct msgpack_object *params, st
 		return err_set(e, PROTO_E_INVALID, "volume force: --node NODE is missing or names an unknown node");
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &accepted);
 	if (!accepted)
-		return err_set(e, PROTO_E_INVALID, "volume force discards data; confirm with --accept-data-loss");
+		return err_needs_consent(e, err_set(e, PROTO_E_INVALID, "volume force discards data"),
+					 "accept_data_loss", "; confirm with --accept-data-loss");
 	if (confirm(api, &v, node, c) > 0)
 		return 0;
 	rc = may_force(api, &v, node, e);

@@ -288,10 +288,10 @@ static int refuse_reboot(const struct power_problems *problems, struct err *e)
 	if (shown < problems->n)
 		buf_printf(&text, "; and %zu more", problems->n - shown);
 	buf_append(&text, "", 1);
-	rc = err_set(e, PROTO_E_CONFLICT, "nothing was %s: %s%s", problems->stays_off ? "shut down" : "rebooted",
-		     (const char *)text.data, problems->is_fatal ? "" : ". Resolve this first, or use --force");
+	rc = err_set(e, PROTO_E_CONFLICT, "nothing was %s: %s", problems->stays_off ? "shut down" : "rebooted",
+		     (const char *)text.data);
 	buf_free(&text);
-	return rc;
+	return problems->is_fatal ? rc : err_needs_consent(e, rc, "force", ". Resolve this first, or use --force");
 }
 
 static void pack_reboot(uint64_t id, const struct power_problems *problems, struct change *c)
@@ -326,12 +326,12 @@ static int reboot(struct api *api, const struct msgpack_object *params, uint64_t
 		pack_reboot(next.record.id, &problems, c);
 		return 0;
 	}
+	if (store_power_is_active(&next.record) && next.record.is_reboot)
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "a reboot is in progress"), "site.cancel_reboot",
+				   NULL, "; see kedge site power-status, or cancel it with kedge node reboot --cancel");
 	if (store_power_is_active(&next.record))
-		return err_set(e, PROTO_E_CONFLICT, "%s",
-			       next.record.is_reboot
-				       ? "a reboot is in progress; see kedge site power-status, or cancel it "
-					 "with kedge node reboot --cancel"
-				       : "the site is shut down; run kedge site resume first");
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "the site is shut down"), "site.resume", NULL,
+				   "; run kedge site resume first");
 	power_reboot_check(api->power, nodes, &problems);
 	if (problems.is_fatal || (problems.n > 0 && !force))
 		return refuse_reboot(&problems, e);

@@ -311,7 +311,7 @@ int resource_expect(struct api *api, const struct msgpack_object *condition, boo
 	if (dry_run)
 		store_check_revision(api->store, &body, &result);
 	if (result.code < 0)
-		return err_detail(e, err_set(e, result.code, "%s", result.text), store_result_keys(&result)->detail);
+		return store_result_error(&result, e);
 	change_add(c, &command_resource_expect_type, &body);
 	return 0;
 }

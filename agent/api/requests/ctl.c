@@ -358,8 +358,11 @@ static void look_for_guest(struct request *r)
 	} else if (r->from || r->is_routed) { /* its sender looks further */
 		ctl_fail(r, PROTO_E_NO_LEADER, "");
 	} else if (vm.owner == 0) {
-		(void)snprintf(text, sizeof text, "%s is stopped: kedge vm start %s", name, name);
-		ctl_fail(r, PROTO_E_CONFLICT, text);
+		struct err e = {0};
+
+		(void)err_suggest(&e, err_set(&e, PROTO_E_CONFLICT, "%s is stopped", name), "vm.start", name,
+				  ": kedge vm start %s", name);
+		ctl_fail_with(r, e.code, e.text, &e.keys);
 	} else {
 		ctl_forward(r, vm.owner);
 	}

@@ -226,9 +226,7 @@ int ctl_try(const struct request *r, const struct change *c, struct err *e)
 	struct store_result result;
 
 	store_try(r->ctl->api->store, c->n_bodies, &c->bodies, &result);
-	if (result.code == 0)
-		return 0;
-	return err_detail(e, err_set(e, result.code, "%s", result.text), store_result_keys(&result)->detail);
+	return store_result_error(&result, e);
 }
 
 /* Leaves a change without bodies, whose result names the effects. */

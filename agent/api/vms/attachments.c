@@ -59,10 +59,11 @@ static int read_request(struct api *api, const struct msgpack_object *params, st
 
 static int refuse_other_owner(const struct store_volume *v, const struct attachment *a, struct err *e)
 {
-	return err_set_in(e, PROTO_E_CONFLICT, "name",
-			  "volume '%s' is attached to VM '%s' by %s; let that owner detach it, or run `kedge volume "
-			  "detach %s`",
-			  v->name, v->vm, a->owner, v->name);
+	int rc = err_set_in(e, PROTO_E_CONFLICT, "name", "volume '%s' is attached to VM '%s' by %s", v->name, v->vm,
+			    a->owner);
+
+	return err_suggest(e, rc, "volume.detach", v->name,
+			   "; let that owner detach it, or run `kedge volume detach %s`", v->name);
 }
 
 /* It may pass. A migration has a fixed set of disks, and those of an isolated VM are evidence. */
@@ -72,8 +73,8 @@ static int check_settled(struct api *api, const struct store_vm *vm, struct err 
 		return err_set_in(e, PROTO_E_CONFLICT, "name",
 				  "VM '%s' is being moved; try again when that is complete", vm->spec.name);
 	if (store_is_isolated(api->store, vm->spec.name))
-		return err_set_in(e, PROTO_E_CONFLICT, "name", "VM '%s' is isolated; run `kedge vm reconnect %s` first",
-				  vm->spec.name, vm->spec.name);
+		return err_suggest(e, err_set_in(e, PROTO_E_CONFLICT, "name", "VM '%s' is isolated", vm->spec.name),
+				   "vm.reconnect", vm->spec.name, "; run `kedge vm reconnect %s` first", vm->spec.name);
 	return 0;
 }
 

@@ -82,9 +82,10 @@ int passthrough_check(struct api *api, const char *vm, const struct vm_spec *spe
 	for (size_t i = 0; i < spec->n_passthrough && rc == 0; i++)
 		rc = check_device(api, vm, spec->passthrough[i], documents, e);
 	if (rc == 0 && row && row->owner && !is_unchanged(api, vm, spec))
-		return err_set_in(e, PROTO_E_CONFLICT, "passthrough",
-				  "passthrough cannot change while the VM is running; run `kedge vm stop %s` first",
-				  vm);
+		return err_suggest(e,
+				   err_set_in(e, PROTO_E_CONFLICT, "passthrough",
+					      "passthrough cannot change while the VM is running"),
+				   "vm.stop", vm, "; run `kedge vm stop %s` first", vm);
 	return rc;
 }
 

@@ -103,6 +103,10 @@ void fleet_answer(struct fleet *f, struct fleet_reply *reply)
 	mask_text(reply->text, "");
 	mask_text(reply->keys.detail, "");
 	mask_text(reply->keys.field, "");
+	mask_text(reply->keys.remedy.method, "");
+	mask_text(reply->keys.remedy.name, "");
+	mask_text(reply->keys.remedy.param, "");
+	mask_text(reply->keys.remedy.value, "");
 	if (code < 0)
 		ctl_fail_with(r, code, reply->text, &reply->keys);
 	else

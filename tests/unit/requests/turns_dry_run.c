@@ -12,6 +12,11 @@ const struct err_keys *store_result_keys(const struct store_result *)
 	return &none;
 }
 
+int store_result_error(const struct store_result *r, struct err *)
+{
+	return r->code;
+}
+
 void core_call(const struct core *, void (*)(void *api, void *arg), void *)
 {
 }

@@ -2,7 +2,7 @@
 // Buttons for the methods of an object. The server lists the methods, their parameters and roles; the table below only
 // adds wording and hides methods that do not apply in the object's state.
 import { call, messageOf, path, rpc } from './api';
-import { ask, showOnce, toast } from './dialog';
+import { ask, showOnce, toast, toastFailure } from './dialog';
 import { fromDraft } from './document';
 import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
@@ -234,9 +234,10 @@ export function parameterForm(parameters: Parameter[], fields: Record<string, Sc
 
 /** Continues after a failure, and reports all of them together. */
 async function forEach(names: string[], request: (name: string) => Promise<void>): Promise<void> {
-  const errors: string[] = [];
+  const errors: string[] = [], [only, other] = names;
+  if (only !== undefined && other === undefined) return request(only).finally(invalidate); // its error keeps the remedy
   for (const name of names) {
-    await request(name).catch(error => errors.push((names.length > 1 ? `${name}: ` : '') + messageOf(error)));
+    await request(name).catch(error => errors.push(`${name}: ${messageOf(error)}`));
   }
   invalidate();
   if (errors.length > 0) throw new Error(errors.slice(0, 5).join('\n') + (errors.length > 5 ? `\n… ${errors.length} failed` : ''));
@@ -269,7 +270,7 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
     showOnce(`Token for ${subject(kind, names)}`, result.token,
       typeof result.expires === 'string' && h('p', {}, `It expires ${moment(result.expires)}.`));
   };
-  if (wording.isImmediate) return submit().catch(error => toast(messageOf(error), true));
+  if (wording.isImmediate) return submit().catch(toastFailure);
   return ask({
     title: `${label}: ${subject(kind, names)}`, about: [kind, ...names], confirm: label, isDestructive: wording.isDestructive, submit,
     body: () => {

@@ -22,10 +22,23 @@ export function forSite(text: string): string {
 
 export const UPGRADE_ADVICE = `This needs a newer release of Kedge. Upgrade all nodes${site && ` of the site ${site}`}.`;
 
+/** The request that removes the cause of an error. Without `method`, it is the one that failed, with further parameters. */
+export interface Remedy { method: string | null; params: Doc }
+
 export class ApiError extends Error {
+  remedy?: Remedy;
+  /** The message without the remedy as a command. */
+  reason?: string;
+  /** The request that failed. */
+  request?: { key: string; consent: Doc };
+
   /** `status` is 0 if there was no response. `field` is a path in the document, such as `disks.0.size`, and `line` counts from 1. */
   constructor(readonly status: number, readonly symbol: string, text: string, readonly detail = '', readonly field = '', readonly line = 0) {
     super(text);
+  }
+
+  withoutAdvice(): ApiError {
+    return new ApiError(this.status, this.symbol, this.reason ?? this.message, this.detail, this.field, this.line);
   }
 }
 
@@ -60,7 +73,7 @@ export function fieldOf(error: unknown): string {
 /** For a request that is no document: rethrows its error with the field that `fields` gives for the error's symbol. */
 export function withField(fields: Record<string, string>): (error: unknown) => never {
   return error => {
-    throw error instanceof ApiError ? new ApiError(error.status, error.symbol, error.message, error.detail, fields[error.symbol]) : error;
+    throw error instanceof ApiError ? Object.assign(error, { field: fields[error.symbol] ?? '' }) : error;
   };
 }
 
@@ -80,12 +93,35 @@ export function socketUrl(...segments: string[]): string {
 function failure(status: number, body: string): ApiError {
   if (status === 401) onUnauthorized();
   try {
-    const { error } = JSON.parse(body) as { error: { symbol: string; text: string; detail?: string | null; field?: string | null; line?: number } };
+    const { error } = JSON.parse(body) as {
+      error: { symbol: string; text: string; detail?: string | null; field?: string | null; line?: number; remedy?: Remedy; cause?: string };
+    };
     const text = error.symbol === 'unknown-method' ? UPGRADE_ADVICE : forSite(withoutHint(error.text));
-    return new ApiError(status, error.symbol, text, error.detail ?? '', error.field ?? '', error.line);
+    return Object.assign(new ApiError(status, error.symbol, text, error.detail ?? '', error.field ?? '', error.line),
+      { remedy: error.remedy, reason: error.cause && forSite(error.cause) });
   } catch {
     return new ApiError(status, 'internal', `The server responded with HTTP status ${status}.`);
   }
+}
+
+let consented: ApiError['request'];
+
+/** Runs `requests`, among which the one that `error` refused gets the parameters of its remedy, and those of earlier consents. */
+export async function withConsent<T>(error: ApiError, requests: () => Promise<T>): Promise<T> {
+  consented = error.request && { key: error.request.key, consent: { ...error.request.consent, ...error.remedy?.params } };
+  try {
+    return await requests();
+  } finally {
+    consented = undefined;
+  }
+}
+
+/** Adds `consent` to a request: to the body of a method's call, and to the query where the body is a document. */
+function addConsent(method: string, url: string, options: Options, consent: Doc): [string, Options] {
+  if (Object.keys(consent).length === 0) return [url, options];
+  const isDocument = method !== 'POST' || options.yaml !== undefined || /^\/v1\/(?!apply)[^/]+$/.test(url);
+  if (!isDocument) return [url, { ...options, json: { ...options.json, ...consent } }];
+  return [`${url}${url.includes('?') ? '&' : '?'}${new URLSearchParams(consent as Record<string, string>)}`, options];
 }
 
 async function sendOnce(method: string, url: string, options: Options): Promise<Reply> {
@@ -113,10 +149,14 @@ export async function send(method: string, url: string, options: Options = {}): 
   let deadline = options.isUnrepeatable ? 0 : Date.now() + ELECTION_MS, pause = RETRY_MS;
   const key = crypto.getRandomValues(new Uint32Array(4)).join('-');
   const headers = { ...options.headers, ...method !== 'GET' && !options.isUnrepeatable && { 'Idempotency-Key': key } };
+  // A consent is for exactly the request that was refused, so it lapses if the user has changed a value since.
+  const identity = JSON.stringify([method, url, options.json, options.yaml]);
+  const request = consented?.key === identity ? consented : { key: identity, consent: {} };
   for (;;) {
     try {
-      return await sendOnce(method, url, { ...options, headers });
+      return await sendOnce(method, ...addConsent(method, url, { ...options, headers }, request.consent));
     } catch (error) {
+      if (error instanceof ApiError) error.request = request;
       if (!(error instanceof ApiError) || ![503, 504].includes(error.status) || Date.now() > deadline) throw error;
       if (error.symbol === 'not-yet' && method !== 'GET') {
         if (pause !== JOB_POLL_MS) onWaiting(progressText(error.message));

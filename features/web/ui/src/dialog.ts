@@ -2,9 +2,9 @@
 // Modal dialogs and transient messages.
 import { whenWaiting } from './api';
 import { Child, h, redraw, VNode } from './dom';
-import { errorText } from './fault';
+import { failureParts, failureView, hasControl, Repeat } from './failure';
 import { Objects, pin } from './namesake';
-import { button, copyButton, icon, note } from './widgets';
+import { button, copyButton, icon } from './widgets';
 
 const TOAST_MS = 5000;
 
@@ -27,7 +27,7 @@ interface Prompt {
 interface Dialog { id: number; label: string; view(): Child; element?: HTMLDialogElement }
 
 let current: Dialog | undefined;
-let toasts: { id: number; text: string; isError: boolean; topic?: string }[] = [];
+let toasts: { id: number; text: Child; isError: boolean; topic?: string }[] = [];
 let lastId = 0;
 
 export function closeDialog(): void {
@@ -43,24 +43,25 @@ export function openDialog(label: string, view: () => Child): void {
 
 export function ask(prompt: Prompt): void {
   const checkObjects = prompt.about && pin(prompt.about);
-  let error = '', isBusy = false;
-  const onsubmit = async (): Promise<void> => {
+  let error: unknown, isBusy = false;
+  const submit: Repeat = async send => {
     const own = current;
     isBusy = true;
-    error = '';
+    error = undefined;
     try {
       await checkObjects?.();
-      if (await prompt.submit() !== STAY_OPEN && current === own) closeDialog();
+      if (await send(() => prompt.submit()) !== STAY_OPEN && current === own) closeDialog();
     } catch (failure) {
-      if (current !== own) toast(errorText(failure), true);
-      else if (!prompt.mark?.(failure)) error = errorText(failure);
+      if (current !== own) toastFailure(failure);
+      else if (hasControl(failure, submit) || !prompt.mark?.(failure)) error = failure;
     }
     isBusy = false;
   };
+  const onsubmit = (): unknown => submit(requests => requests());
   // A double click must not confirm a warning that its first click has brought up.
   const onclick = (event: MouseEvent): unknown => event.detail > 1 && event.preventDefault();
   openDialog(prompt.title, () => h('form', { onsubmit },
-    h('h2', {}, prompt.title), prompt.body(), error && note('bad', error),
+    h('h2', {}, prompt.title), prompt.body(), error !== undefined && failureView(error, submit),
     h('div.actions', {}, button('Cancel', closeDialog),
       h('button', { class: prompt.isDestructive ? 'danger' : 'primary', disabled: isBusy, onclick },
         typeof prompt.confirm === 'string' ? prompt.confirm : prompt.confirm()))));
@@ -82,11 +83,15 @@ function dismiss(id: number): void {
 }
 
 /** Errors stay until they are dismissed. A message replaces the previous one with the same `topic`. */
-export function toast(text: string, isError = false, topic?: string): void {
+export function toast(text: Child, isError = false, topic?: string): void {
   const id = ++lastId;
   toasts = [...toasts.filter(other => !topic || other.topic !== topic).slice(-3), { id, text, isError, topic }];
   if (!isError) setTimeout(() => dismiss(id), TOAST_MS);
   redraw();
+}
+
+export function toastFailure(error: unknown): void {
+  toast(failureParts(error), true);
 }
 
 function dialogView(dialog: Dialog): VNode {

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// The remedy of an alert. The server words it for the CLI; its commands become buttons where the UI can do the same.
+// The remedies of errors and alerts, as buttons where the UI has the action. An error names its request; an alert words a command.
 import { actionButtons, canWrite } from './actions';
-import { forSite } from './api';
+import { forSite, Remedy } from './api';
 import { adopt, backUp, downloadKey, release } from './backup/operations';
 import { clearErrorsButton } from './disks';
 import { Child, h } from './dom';
+import { whenRemedy } from './failure';
 import { capitalize } from './format';
 import { href, pageOf } from './route';
-import { hasRole, kindNamed } from './state';
+import { hasRole, kindNamed, state } from './state';
 import { taskButton } from './tasks';
 import { Alert, Status } from './types';
 import { abandonButton, discardKeptButton } from './unused-files';
+import { undeleteButton } from './vm/deleted';
 import { changeButton, copyButton, withCode } from './widgets';
 
 const PAGES: [command: RegExp, segment: string, label: string][] = [
@@ -47,9 +49,32 @@ function controlFor(command: string, name: string, status: Status): Child {
   if (command.startsWith('backup release')) return hasRole('admin') && changeButton('Release hold', () => release({ vm: name }));
   if (command.startsWith('snapshot adopt')) return hasRole('admin') && changeButton('Use older copy', () => adopt(name));
   if (command.startsWith('vm logs')) return canWrite('vm') && linkButton('Show log', pageOf('vm', name, 'log'));
-  const lists: Record<string, { name: string }[]> = { vm: status.vms, node: status.nodes, volume: status.volumes };
-  return actionButtons(noun, (lists[noun] ?? [{ name }]).filter(object => object.name === name), verb)[0];
+  return actionButton(noun, verb, name, status);
 }
+
+function actionButton(kind: string, action: string, name: string, status?: Status): Child {
+  const lists: Record<string, { name: string }[] | undefined> = { vm: status?.vms, node: status?.nodes, volume: status?.volumes };
+  return actionButtons(kind, (lists[kind] ?? [{ name }]).filter(object => object.name === name), action)[0];
+}
+
+/** The requests that are no action on an object's page. */
+const REQUESTS: Record<string, (name: string) => Child> = {
+  'backup.export_key': name => hasRole('admin') && changeButton('Download key', () => downloadKey(name)),
+  'backup.run': name => canWrite('vm') && changeButton('Back up now', () => backUp(name)),
+  'job.show': name => linkButton('Show tasks', pageOf('job', name)),
+  'site.cancel_reboot': () => linkButton('Open power controls', href('power')),
+  'site.resume': () => linkButton('Open power controls', href('power')),
+  'vm.undelete': undeleteButton,
+};
+
+/** The button opens the action's own dialog, which explains it and asks for its parameters. */
+function requestButton({ method, params }: Remedy): Child {
+  const name = String(params.name ?? ''), [kind = '', action = ''] = String(method).split('.');
+  const special = REQUESTS[String(method)];
+  return special ? special(name) : name && actionButton(kind, action, name, state.status);
+}
+
+whenRemedy(requestButton);
 
 function shortcut({ code, object }: Alert): Child {
   if (code === 'vm-not-responding') return canWrite('vm') && linkButton('Show screen', pageOf('vm', object, 'screen'));

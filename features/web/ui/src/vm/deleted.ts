@@ -53,6 +53,12 @@ export function lossList(heading: string, rows: Child[]): Child {
     h('ul.doomed', { tabindex: rows.length > 4 && 0, 'aria-label': 'To be erased' }, rows.map(row => h('li', {}, row))));
 }
 
+/** `key` is the name or the UUID of a deleted VM. */
+export function undeleteButton(key: string): Child {
+  const [vm, namesake] = deletedVms().data?.vms.filter(({ name, uuid }) => [name, uuid].includes(key)) ?? [];
+  return vm && !namesake && canWrite('vm') && changeButton('Undelete', () => undelete(vm));
+}
+
 /** A part that the cluster refuses can be left out in the next attempt. */
 function undelete({ name, uuid, run }: DeletedVm): void {
   const refused = new Set<string>();

@@ -5,6 +5,7 @@ import { ApiError, fieldOf, messageOf } from '../api';
 import { toast } from '../dialog';
 import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
+import { failureView, hasControl } from '../failure';
 import { capitalize, withLocalTimes, words } from '../format';
 import { unseenWarnings } from '../outcome';
 import { go } from '../route';
@@ -51,7 +52,7 @@ class WizardDialog {
   private element?: HTMLDialogElement;
   private position = 0;
   private errors: Answers = {};
-  private failure = '';
+  private failure: unknown;
   /** Fixed from the review on, so that a default that follows the cluster cannot change what the user confirms. */
   private reviewed?: { form: Form; review?: Review; plan?: DryRun };
   private outcome?: Outcome;
@@ -106,7 +107,7 @@ class WizardDialog {
   /** Shows the first step before `end` that has an error, if any. */
   private validate({ steps, answers }: Form, end: number): boolean {
     this.errors = {};
-    this.failure = '';
+    this.failure = undefined;
     return steps.slice(0, end).every(({ fields }, position) => {
       for (const field of fields) this.errors[field.name] = problemOf(field, answers[field.name]) || undefined;
       const isValid = fields.every(field => !this.errors[field.name]);
@@ -124,14 +125,15 @@ class WizardDialog {
     const [culprit] = this.form().steps
       .flatMap(({ fields }, position) => fields.map(field => ({ name: field.name, position, at: rank(field) })))
       .filter(({ at }) => at > 0).sort((a, b) => a.at - b.at);
-    if (culprit) this.errors[culprit.name] = capitalize(message.replace(/^(vm '\S+': )?([a-z.-]+: )?/, ''));
+    if (hasControl(error)) this.failure = error;
+    else if (culprit) this.errors[culprit.name] = capitalize(message.replace(/^(vm '\S+': )?([a-z.-]+: )?/, ''));
     else this.failure = capitalize(message);
-    this.show(culprit?.position ?? this.position);
+    this.show(this.failure ? this.position : culprit?.position ?? this.position);
   }
 
   private async attempt(phase: 'planning' | 'running', action: () => Promise<void>): Promise<void> {
     this.phase = phase;
-    this.failure = '';
+    this.failure = undefined;
     this.work.begin('Applying');
     try {
       await this.work.cleanUp();
@@ -245,7 +247,8 @@ class WizardDialog {
       review && !this.outcome && this.trail(titles),
       h('div.wizard-body', { key: `step${this.position}`, tabindex: -1 },
         !this.outcome && obstacle() && note('warn', `${obstacle()}. Your entries are kept.`),
-        this.failure && h('div.wizard-failure', { tabindex: -1 }, note('bad', withCode(this.failure))),
+        !!this.failure && h('div.wizard-failure', { tabindex: -1 },
+          typeof this.failure === 'string' ? note('bad', withCode(this.failure)) : failureView(this.failure)),
         this.body(form)),
       h('div.wizard-buttons', {}, this.buttons(titles.length - 1 - this.position))));
   }

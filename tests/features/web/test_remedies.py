@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""An error names the request that removes its cause, and each client offers that request in its own form."""
+import json
+import pathlib
+import re
+import unittest
+
+import harness
+import stand_ins
+import test_ui
+import web
+
+
+class Errors(unittest.TestCase):
+    def test_each_remedy_in_the_source_names_a_method(self):
+        sources = [path.read_text("utf-8") for top in ("agent", "features", "store")
+                   for path in pathlib.Path(harness.ROOT, top).rglob("*.c")]
+        calls = [call for text in sources for call in re.findall(r"(?:err|store)_suggest\([^;]*", text)]
+        named = {method for call in calls for method in re.findall(r'"([a-z_-]+\.[a-z_]+)",', call)}
+        with harness.NoGuests(1, name="remedies") as c:
+            methods = {m["name"] for m in web.client(c).ok("POST", "/v1/rpc/api.describe")["methods"]}
+        self.assertIn("vm.start", named)
+        self.assertEqual(named - methods, set())
+
+    def test_the_remedy_works_and_is_the_same_for_all_clients(self):
+        with stand_ins.Cluster(1, name="remedies") as c:
+            admin = web.client(c)
+            admin.ok("POST", "/v1/vms", stand_ins.vm("web", run=False))
+            error = admin.request("POST", "/v1/vms/web/restart").json["error"]
+            self.assertEqual((error["cause"], error["remedy"]),
+                             ("VM 'web' is stopped", {"method": "vm.start", "params": {"name": "web"}}))
+            self.assertEqual(error["text"], error["cause"] + "; start it with `kedge vm start web`")
+            printed = c.command(1, "--json-errors", "vm", "restart", "web", check=False).stderr
+            self.assertEqual(json.loads(printed)["error"], error)
+            admin.ok("POST", "/v1/rpc/" + error["remedy"]["method"], error["remedy"]["params"])
+            admin.ok("POST", "/v1/vms/web/restart")
+
+
+class Buttons(test_ui.UiCase):
+    slow = True
+    nodes = 1
+
+    def test_a_dialog_offers_the_remedy_instead_of_a_command(self):
+        b = self.b
+        self.c.apply(1, self.c.vm_yaml("web", run=False) + "volume-slots: 1\n---\n{kind: volume, name: spare, size: 1MiB}")
+        self.c.command(1, "vm", "isolate", "web")
+        self.log_in()
+        b.go("volumes/spare")
+        b.click("Attach")
+        b.fill("vm", "web")
+        b.click("Attach", "dialog button")
+        b.shows("is isolated", "dialog .note.bad")
+        self.assertNotIn("kedge ", b.text("dialog .note.bad"))
+        b.click("Reconnect", "dialog .note.bad button")
+        b.shows("The isolation ends", "dialog")
+        b.submit("Reconnect")
+        self.until(lambda: not self.c.vm(1, "web").get("isolated"), "web is reconnected")
+
+
+if __name__ == "__main__":
+    harness.main()
