@@ -308,30 +308,11 @@ static int check_level(const struct args *args, const struct document *docs, siz
 	return rc;
 }
 
-/* A dry run comes first, so that an invalid file stops no container. */
-static int stop_for_updates(struct args *args, const struct document *docs, size_t n, const struct apply_file *files,
-			    struct container_update *updates, struct err *e)
+int apply_text(const struct args *args, const char *file, const char *folder, const struct buf *text, bool *ret_changed,
+	       struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-	int rc;
-
-	ask_begin(&p, &params);
-	rc = pack_documents(&p, docs, n, files, e);
-	if (rc == 0)
-		rc = preview(args, &p, e);
-	buf_free(&params);
-	args->yes = true;
-	return rc < 0 ? rc : cli_containers()->stop(args, updates, e);
-}
-
-int apply_text(const struct args *given, const char *file, const char *folder, const struct buf *text,
-	       bool *ret_changed, struct err *e)
-{
-	struct container_update *updates = NULL;
 	struct document *docs = NULL;
 	struct apply_file *files = NULL;
-	struct args copy = *given, *args = &copy;
 	size_t n = 0;
 	int rc = documents_read(file, folder, text, apply_check_files, &docs, &n, e);
 
@@ -340,18 +321,15 @@ int apply_text(const struct args *given, const char *file, const char *folder, c
 	*ret_changed = false;
 	rc = check_level(args, docs, n, e);
 	if (rc == 0)
-		rc = cli_containers()->complete(args, docs, n, &updates, e);
+		rc = cli_containers()->complete(args, docs, n, e);
 	if (rc == 0)
 		rc = apply_files_send(args, docs, n, &files, e);
-	if (rc == 0 && updates->vm[0] && !args->dry_run)
-		rc = stop_for_updates(args, docs, n, files, updates, e);
 	if (rc == 0)
 		rc = send_documents(args, docs, n, files, ret_changed, e);
 	if (!args->dry_run)
-		cli_containers()->finish(args, updates, *ret_changed);
+		cli_containers()->finish(args, *ret_changed);
 	if (rc == 0 && !args->dry_run)
 		apply_files_wait(args, files);
-	free(updates);
 	free(files);
 	free(docs);
 	return rc;

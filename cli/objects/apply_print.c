@@ -94,15 +94,13 @@ static void print_changes(const struct msgpack_object *changes, bool dry_run)
 	}
 }
 
-static bool is_changed(const struct msgpack_object *result, const char *name)
+static bool has_shown_restart(const struct msgpack_object *result, const char *name)
 {
 	const struct msgpack_object *change;
 	char text[NAME_BYTES_MAX];
 
 	for (size_t i = 0; (change = unpack_at(unpack_key(result, "changes"), i)); i++)
-		if (strcmp(text_of(change, "name", text, sizeof text), name) == 0 &&
-		    strcmp(text_of(change, "kind", text, sizeof text), "secret") != 0 &&
-		    strcmp(text_of(change, "action", text, sizeof text), "none") != 0)
+		if (strcmp(text_of(change, "name", text, sizeof text), name) == 0 && flag_of(change, "restart"))
 			return true;
 	return false;
 }
@@ -118,7 +116,7 @@ void print_effects(const struct msgpack_object *result)
 		(void)text_of(o, "text", text, sizeof text);
 		if (strcmp(text_of(o, "effect", effect, sizeof effect), "warning") == 0)
 			print_warning("%s %s %s", kind, name, text);
-		else if (strcmp(effect, "restart") != 0 || !is_changed(result, name))
+		else if (strcmp(effect, "restart") != 0 || !has_shown_restart(result, name))
 			(void)printf("! %s %s %s\n", kind, name, text);
 	}
 	if (number_of(result, "effects_omitted"))

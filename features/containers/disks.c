@@ -299,3 +299,13 @@ int container_complete_disks(struct vm_spec *vm, const struct container_supply *
 		rc = complete_services(vm, supply, e);
 	return rc < 0 ? rc : complete_data(vm, supply, e);
 }
+
+void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX])
+{
+	const char *what = digest ? digest + strlen(CONTAINER_DIGEST_PREFIX) : "empty";
+
+	if (project && project[0] && strcmp(project, "default") != 0)
+		(void)snprintf(ret, NAME_BYTES_MAX, "container-%.20s-%.32s", what, project);
+	else
+		(void)snprintf(ret, NAME_BYTES_MAX, "container-%.32s", what);
+}

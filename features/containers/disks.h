@@ -32,5 +32,8 @@ struct volume_spec *container_find_disk(struct vm_spec *vm, const char *name);
 struct volume_spec *container_add_disk(struct vm_spec *vm, const char *name, uint64_t size, struct err *e);
 /* Remove the disk that carries the files, unless it is named @kept. */
 void container_drop_files(struct vm_spec *vm, const char *kept);
+/* The name under which the command line uploads the image with @digest, or for NULL the empty data volume.
+ * Each project has its own. */
+void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX]);
 
 #endif

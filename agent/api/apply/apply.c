@@ -278,7 +278,7 @@ static void tell_update(struct api *api, const struct msgpack_object *doc, const
 			const struct store_vm *old, struct applying *a, struct reported_change *ret)
 {
 	ret->exists = ret->is_existing_vm = true;
-	ret->needs_restart = spec_tell_vm(api, doc, v, old, &ret->fields);
+	ret->needs_restart = spec_tell_vm(api, doc, v, old, &ret->fields) && !a->places.replaces_root;
 	if (ret->needs_restart)
 		effect_add(a->places.effects, EFFECT_RESTART, "vm", v->name,
 			   "needs a restart for the change to take effect");

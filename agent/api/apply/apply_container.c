@@ -142,7 +142,7 @@ static int check_volumes_stay(struct api *api, const struct msgpack_object *disk
 	return 0;
 }
 
-/* A guest cannot lose its root file system. A dry run passes: the command line stops the VM after it. */
+/* A guest cannot lose its root file system, unless the same entry ends it. */
 static int check_previous(struct api *api, const struct applying *a, const struct msgpack_object *doc, const char *name,
 			  const struct vm_spec *spec, struct err *e)
 {
@@ -153,7 +153,7 @@ static int check_previous(struct api *api, const struct applying *a, const struc
 
 	spec_of_vm(api->store, name, old);
 	rc = check_secrets(api, &a->places, &old->container, e);
-	if (rc == 0 && !a->dry_run && !a->places.replaces_root && store_vm(api->store, name, &vm) && vm.owner &&
+	if (rc == 0 && !a->places.replaces_root && store_vm(api->store, name, &vm) && vm.owner &&
 	    (strcmp(old->container.digest, c->digest) != 0 || container_is_update(&old->container, c)))
 		rc = err_set(e, PROTO_E_CONFLICT, "its image can change only while it is stopped: kedge vm stop %s",
 			     name);

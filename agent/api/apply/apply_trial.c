@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the commands of a planned apply would do: whether the store accepts them, and whose protection they end. */
 #include "agent/api/apply/apply.h"
-#include "agent/api/apply/apply_container.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/kinds.h"
 #include "store/database/trial.h"
@@ -69,35 +68,11 @@ int apply_check_quotas(struct api *api, const struct change *c, struct err *e)
 	return store_result_error(&r, e);
 }
 
-/* A container that gets another image is stopped before the real request, but not before its dry run. */
-static void add_container_stops(struct api *api, const struct change *c, struct change *trial)
-{
-	struct command_disk disk;
-
-	for (size_t at = 0; apply_next_body(c, &command_disk_type, &at, &disk);) {
-		const struct store_vm *vm = disk.from[0] && !disk.vm[0] ? node_find_vm(api->node, disk.from) : NULL;
-		struct command_move stop = {0};
-		struct store_volume v;
-
-		if (!vm || !vm->owner || !store_volume(api->store, disk.volume, &v) ||
-		    !apply_is_container_root(api, &v))
-			continue;
-		memcpy(stop.vm, vm->spec.name, sizeof stop.vm);
-		stop.gen = vm->gen;
-		change_add(trial, &command_move_type, &stop);
-	}
-}
-
 int apply_try(struct api *api, const struct change *c, struct err *e)
 {
 	struct store_result r = {0};
-	struct change trial = {0};
 
-	if (c->n_bodies == 0)
-		return 0;
-	add_container_stops(api, c, &trial);
-	buf_append(&trial.bodies, c->bodies.data, c->bodies.len);
-	store_try(api->store, trial.n_bodies + c->n_bodies, &trial.bodies, &r);
-	buf_free(&trial.bodies);
+	if (c->n_bodies > 0)
+		store_try(api->store, c->n_bodies, &c->bodies, &r);
 	return store_result_error(&r, e);
 }

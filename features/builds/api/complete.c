@@ -295,21 +295,74 @@ static void delete_older_roots(const struct completion *x)
 	}
 }
 
+/* Returns true if a volume is being filled from @image, or if a set or a document of the request names it. */
+static bool is_image_needed(const struct completion *x, const char *image)
+{
+	const struct msgpack_object *doc, *disk;
+	char name[NAME_BYTES_MAX];
+	size_t n;
+
+	for (const struct store_volume *v = node_volumes(x->api->node, &n); n > 0; v++, n--)
+		if (v->filling && strcmp(v->image, image) == 0)
+			return true;
+	for (size_t i = 0; (doc = unpack_at(x->change->applying->places.documents, i)); i++) {
+		doc = unpack_key(doc, "template") ? unpack_key(doc, "template") : doc;
+		for (size_t k = 0; (disk = unpack_at(unpack_key(doc, "disks"), k)); k++)
+			if (unpack_str(unpack_key(disk, "image"), name, sizeof name) && strcmp(name, image) == 0)
+				return true;
+	}
+	return store_resource_users(x->api->store, "image", image, &(struct resource_key){0}, 1) > 0;
+}
+
+/* Removes the image with @digest that the command line has uploaded, unless it is still needed. */
+static void remove_upload(const struct completion *x, const char *digest)
+{
+	const char *project = x->change->applying->places.project;
+	struct command_image_rm rm, earlier;
+
+	container_image_name(project, digest, rm.name);
+	if (!store_image(x->api->store, rm.name, &(struct store_image){0}) || is_image_needed(x, rm.name) ||
+	    scope_check(x->api, x->api->caller, VERB_WRITE, "image", rm.name, &(struct err){0}) < 0)
+		return;
+	for (size_t at = 0; apply_next_body(x->change, &command_image_rm_type, &at, &earlier);)
+		if (strcmp(earlier.name, rm.name) == 0)
+			return;
+	change_add(x->change, &command_image_rm_type, &rm);
+}
+
+static void remove_replaced_uploads(const struct completion *x)
+{
+	char root[NAME_BYTES_MAX];
+
+	if (strcmp(x->old.digest, x->spec.container.digest) != 0)
+		remove_upload(x, x->old.digest);
+	for (const struct container_service *s = x->old.services; s < x->old.services + x->old.n_services; s++) {
+		container_service_root(&x->old, s, root);
+		if (container_is_service_root(root) && !container_has_root(&x->spec.container, root))
+			remove_upload(x, s->digest);
+	}
+}
+
+/* Ends the guest in the entry that gives it another root. So no client needs to stop it, or to start it again. */
 static int replace_image(const struct completion *x, struct err *e)
 {
 	struct command_vm_restart restart = {0};
+	bool runs;
 
 	delete_older_roots(x);
+	remove_replaced_uploads(x);
 	if (!x->vm.owner)
 		return 0;
+	x->change->applying->places.replaces_root = true;
 	if (!x->vm.spec.run)
 		return x->change->applying->dry_run
 			       ? 0
 			       : err_set(e, PROTO_E_NOT_YET,
 					 "the VM is still stopping, so nothing has changed yet; repeat the request");
+	if (unpack_bool(unpack_key(x->doc, "run"), &runs) && !runs)
+		return 0;
 	memcpy(restart.name, x->name, sizeof restart.name);
 	change_add(x->change, &command_vm_restart_type, &restart);
-	x->change->applying->places.replaces_root = true;
 	effect_add(&x->change->applying->effects, EFFECT_RESTART, "vm", x->name, EFFECT_TEXT_NEW_IMAGE);
 	return 0;
 }
@@ -429,7 +482,7 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 	int rc = 0;
 
 	store_container_disks(x->api->store, x->name, &supply.present);
-	if (store_vm(x->api->store, x->name, &x->vm) && !x->old.image[0])
+	if (x->vm.spec.name[0] && !x->old.image[0])
 		return err_set_in(e, PROTO_E_EXISTS, "name",
 				  "the VM exists and is not a container; choose another name");
 	if (!x->old.digest[0] || !find_disk(x, x->root, &(struct store_volume){0}) || has_blank_disk(x))
@@ -472,12 +525,13 @@ int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_o
 		x->spec.container = spec->container;
 		spec_of_vm(api->store, x->name, spec);
 		x->old = spec->container;
+		(void)store_vm(api->store, x->name, &x->vm);
 		is_incomplete = examine(x);
 		rc = x->lists_root ? pulls_check_digest(c->applying, &x->spec.container, &x->old, e) : 0;
 		if (rc == 0 && is_incomplete)
 			rc = complete(x, ret, e);
 		else if (rc == 0 && is_update(x))
-			delete_older_roots(x);
+			rc = replace_image(x, e);
 	}
 	free(spec);
 	free(x);

@@ -21,7 +21,6 @@ struct existing {
 	char project[NAME_BYTES_MAX];
 	struct container_disks disks;
 	enum container_init_level init_level;
-	bool is_wanted;
 };
 
 static void read_existing(const struct msgpack_object *stored, struct existing *ret)
@@ -48,22 +47,6 @@ static bool keeps_init(const struct args *args, const struct existing *old, cons
 	       old->init_level >= container_init_level(vm);
 }
 
-static int ask_named(const struct args *args, const char *method, const char *name, struct rpc_answer *ret,
-		     struct err *e)
-{
-	return ask_call(args, strstr(method, ".show") ? ASK_READ : ASK_CHANGE, method, ARGS(ARG_STR("name", name)), ret,
-			e);
-}
-
-static int request(const struct args *args, const char *method, const char *name, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	int rc = ask_named(args, method, name, &answer, e);
-
-	rpc_free(&answer);
-	return rc;
-}
-
 /* A VM, or the template of another kind. */
 static int find_existing(const struct args *args, const char *kind, const char *name, struct existing *ret,
 			 struct err *e)
@@ -76,7 +59,6 @@ static int find_existing(const struct args *args, const char *kind, const char *
 
 	read_existing(is_vm ? spec : unpack_key(spec, "template"), ret);
 	(void)text_of(answer.result, "project", ret->project, sizeof ret->project);
-	ret->is_wanted = flag_of(spec, "run");
 	rpc_free(&answer);
 	if (rc == 0 && is_vm && !ret->container.image[0])
 		return err_set(e, PROTO_E_EXISTS, "VM '%s' exists and is not a container; choose another name", name);
@@ -91,7 +73,7 @@ int container_find_volume(const struct args *args, const char *vm, const char *d
 	int rc;
 
 	(void)name_of_disk(vm, disk, name);
-	rc = ask_named(args, "volume.show", name, &answer, e);
+	rc = ask_call(args, ASK_READ, "volume.show", ARGS(ARG_STR("name", name)), &answer, e);
 	ret->size = number_of(unpack_key(answer.result, "volume"), "size");
 	if (number_of(unpack_key(answer.result, "volume"), "grow_to") > ret->size)
 		ret->size = number_of(unpack_key(answer.result, "volume"), "grow_to");
@@ -239,24 +221,7 @@ static int complete_parts(const struct args *args, const struct existing *old, s
 	return complete_boot(&vm->boot, keeps_init(args, old, vm), e);
 }
 
-static void note_replaced(const struct vm_container *old, const struct vm_container *c, struct container_update *ret)
-{
-	char root[NAME_BYTES_MAX];
-	size_t n = 0;
-
-	container_root_name(old, root);
-	if (!container_has_root(c, root))
-		memcpy(ret->old_root, root, sizeof root);
-	if (strcmp(old->digest, c->digest) != 0)
-		memcpy(ret->old_digests[n++], old->digest, sizeof old->digest);
-	for (size_t i = 0; i < old->n_services && n < ARRAY_LEN(ret->old_digests); i++) {
-		container_service_root(old, &old->services[i], root);
-		if (container_is_service_root(root) && !container_has_root(c, root))
-			memcpy(ret->old_digests[n++], old->services[i].digest, sizeof old->digest);
-	}
-}
-
-static int complete(const struct args *given, struct vm_spec *vm, struct container_update *ret, struct err *e)
+static int complete(const struct args *given, struct vm_spec *vm, struct err *e)
 {
 	struct args copy = *given, *args = &copy;
 	struct existing old = {0};
@@ -265,20 +230,7 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 		return e->code;
 	if (container_send_files(args, vm, &old.disks, e) < 0)
 		return e->code;
-	if (is_pulled_by_node(args, &old, vm))
-		return 0;
-	if (complete_parts(args, &old, vm, e) < 0)
-		return e->code;
-	if (!container_is_update(&old.container, &vm->container))
-		return 0;
-	note_replaced(&old.container, &vm->container, ret);
-	memcpy(ret->vm, vm->name, sizeof ret->vm);
-	memcpy(ret->project, old.project, sizeof ret->project);
-	ret->was_running = old.is_wanted;
-	if (!kind_said(&vm_kind, vm, "run"))
-		vm->run = old.is_wanted;
-	vm->said |= 1ull << (kind_field(&vm_kind, "run") - vm_kind.fields);
-	return 0;
+	return is_pulled_by_node(args, &old, vm) ? 0 : complete_parts(args, &old, vm, e);
 }
 
 int container_complete_template(const struct args *given, const char *kind, const char *name, const char *project,
@@ -295,77 +247,17 @@ int container_complete_template(const struct args *given, const char *kind, cons
 	return rc < 0 ? rc : complete_parts(&args, &old, vm, e);
 }
 
-static int complete_all(const struct args *args, struct document *docs, size_t n, struct container_update **ret,
-			struct err *e)
+static int complete_all(const struct args *args, struct document *docs, size_t n, struct err *e)
 {
-	struct container_update *update = *ret = xcalloc(n + 1, sizeof **ret);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (docs[i].kind == &vm_kind && docs[i].vm.container.image[0])
-			rc = complete(args, &docs[i].vm, update, e);
+			rc = complete(args, &docs[i].vm, e);
 		else if (cli_kind_of(docs[i].kind)->complete)
 			rc = cli_kind_of(docs[i].kind)->complete(args, (void *)docs[i].spec, e);
-		update += update->vm[0] != '\0';
 	}
 	return rc;
 }
 
-/* ---- updates ---- */
-
-static int check_revision(struct args *args, const char *vm, struct err *e)
-{
-	struct args fresh = *args;
-	struct buf text = {0};
-	int rc = edit_fetch(&fresh, "vm", vm, &text, e);
-
-	buf_free(&text);
-	if (rc == 0 && fresh.revision != args->revision)
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' was changed meanwhile; try again", vm);
-	args->revision = 0;
-	return rc;
-}
-
-static int stop(struct args *args, struct container_update *updates, struct err *e)
-{
-	int rc = updates->vm[0] && args->revision ? check_revision(args, updates->vm, e) : 0;
-
-	for (struct container_update *u = updates; rc == 0 && u->vm[0]; u++) {
-		if (u->was_running)
-			(void)fprintf(stderr, "vm %s: stopping to replace its image\n", u->vm);
-		rc = u->was_running ? request(args, "vm.stop", u->vm, e) : 0;
-		u->was_stopped = u->was_running && rc == 0;
-		if (rc == 0)
-			rc = wait_until_so(args, "vm", u->vm, e);
-	}
-	return rc;
-}
-
-/* The cluster keeps the previous root disk, and deletes those before it. */
-static void delete_old_image(const struct args *args, const struct container_update *u)
-{
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < ARRAY_LEN(u->old_digests) && u->old_digests[i][0]; i++) {
-		container_image_name(u->project, u->old_digests[i], name);
-		(void)request(args, "image.rm", name, &(struct err){0});
-	}
-	if (u->old_root[0])
-		(void)fprintf(stderr, "vm %s: volume %s.%s keeps the previous root file system until the next update\n",
-			      u->vm, u->vm, u->old_root);
-}
-
-static void finish(const struct args *args, const struct container_update *updates, bool is_applied)
-{
-	container_end_uploads(args, is_applied);
-	for (const struct container_update *u = updates; u && u->vm[0]; u++) {
-		struct err e;
-
-		if (is_applied)
-			delete_old_image(args, u);
-		else if (u->was_stopped && request(args, "vm.start", u->vm, &e) < 0)
-			print_warning("vm %s stays stopped: %s", u->vm, e.text);
-	}
-}
-
-const struct cli_containers containers_hooks = {complete_all, stop, finish};
+const struct cli_containers containers_hooks = {complete_all, container_end_uploads};

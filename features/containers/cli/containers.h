@@ -34,8 +34,6 @@ struct container_volume {
 [[nodiscard]] int container_boot_files(struct vm_boot *ret, struct err *e);
 /* The project of an upload without --project; "" if the cluster cannot tell. */
 [[nodiscard]] int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e);
-/* The cluster's name for the image with @digest, or for NULL the empty data volume. Each project has its own. */
-void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX]);
 /* Add the image of @c, or for NULL the empty data volume, unless the cluster has it. With --dry-run, the size of a
  * missing one is 0. */
 [[nodiscard]] int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size,

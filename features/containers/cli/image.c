@@ -68,16 +68,6 @@ int container_boot_files(struct vm_boot *ret, struct err *e)
 	return rc;
 }
 
-void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX])
-{
-	const char *what = digest ? digest + strlen(CONTAINER_DIGEST_PREFIX) : "empty";
-
-	if (project && project[0] && strcmp(project, "default") != 0)
-		(void)snprintf(ret, NAME_BYTES_MAX, "container-%.20s-%.32s", what, project);
-	else
-		(void)snprintf(ret, NAME_BYTES_MAX, "container-%.32s", what);
-}
-
 int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e)
 {
 	struct rpc_answer answer = {0};
