@@ -3,6 +3,20 @@
 #include "cli/output/result_table.h"
 
 const struct result_column result_columns[] = {
+	{"FleetOutcome", "ROLLOUT", "name", COLUMN_PLAIN},
+	{"FleetOutcome", "STATE", "state", COLUMN_PLAIN},
+	{"FleetOutcome", "REASON", "reason", COLUMN_OWN},
+	{"FleetRevocationSite", "SITE", "name", COLUMN_OWN},
+	{"FleetRevocationSite", "STATE", "state", COLUMN_PLAIN},
+	{"FleetRevocationSite", "SESSIONS", "sessions", COLUMN_PLAIN},
+	{"FleetRevocationSite", "LOGINS", "logins", COLUMN_PLAIN},
+	{"FleetRevocationSite", "TOKENS", "tokens", COLUMN_PLAIN},
+	{"FleetRevocationSite", "NOTE", "reason", COLUMN_OWN},
+	{"FleetRolloutOverview", "ROLLOUT", "name", COLUMN_PLAIN},
+	{"FleetRolloutOverview", "STATE", "state", COLUMN_PLAIN},
+	{"FleetRolloutOverview", "RING", "ring", COLUMN_PLAIN},
+	{"FleetRolloutOverview", "PASSED", "passed", COLUMN_OWN},
+	{"FleetRolloutOverview", "REASON", "reason", COLUMN_PLAIN},
 	{"Job", "JOB", "id", COLUMN_PLAIN},
 	{"Job", "KIND", "kind", COLUMN_PLAIN},
 	{"Job", "OBJECT", "object", COLUMN_PLAIN},

@@ -1,4 +1,4 @@
-kedge_library(fleet_protocol SOURCES protocol.c revocation.c LINK kedge_resource)
+kedge_library(fleet_protocol SOURCES protocol.c results.c revocation.c LINK kedge_resource)
 kedge_library(fleet SOURCES process.c LINK kedge_fleet_protocol kedge_host)
 pkg_check_modules(FLEET_TLS REQUIRED IMPORTED_TARGET GLOBAL openssl>=3.0)
 kedge_library(fleet_channel SOURCES channel.c LINK kedge_fleet_protocol PkgConfig::FLEET_TLS)

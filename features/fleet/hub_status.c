@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The result of fleet.status, and the figures for the metrics. */
 #include "features/fleet/hub.h"
+#include "features/fleet/results.h"
 
 #include <string.h>
 
@@ -13,62 +14,6 @@ static const char *health_of(const struct site *s)
 	return s->report.critical ? "critical" : s->report.warnings || site_outdated(s) ? "warning" : "ok";
 }
 
-static void pack_updates(const struct fleet_report *r, struct pack *p)
-{
-	pack_key(p, "updates");
-	pack_map(p);
-	if (r->knows_updates)
-		pack_kv_u64(p, "pending", r->updates);
-	else
-		pack_kv_str(p, "pending", NULL);
-	if (r->knows_security || r->security)
-		pack_kv_u64(p, "security", r->security);
-	else
-		pack_kv_str(p, "security", NULL);
-	pack_kv_u64(p, "reboots", r->reboots);
-	pack_end(p);
-}
-
-static void pack_scan(const struct fleet_report *r, struct pack *p)
-{
-	pack_key(p, "scan");
-	if (!r->clean && !r->vulnerable && !r->unknown) {
-		pack_nil(p);
-		return;
-	}
-	pack_map(p);
-	pack_kv_u64(p, "clean", r->clean);
-	pack_kv_u64(p, "vulnerable", r->vulnerable);
-	pack_kv_u64(p, "unknown", r->unknown);
-	pack_end(p);
-}
-
-static bool is_known(const struct fleet_month *m)
-{
-	return m->vms > 0 && m->lowest_ppm <= FLEET_PPM;
-}
-
-static void pack_availability(const struct fleet_report *r, struct pack *p)
-{
-	pack_key(p, "availability");
-	pack_array(p);
-	for (const struct fleet_month *m = r->months; m < r->months + FLEET_MONTHS; m++) {
-		if (!is_known(m))
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "month", m->month);
-		pack_key(p, "lowest");
-		pack_double(p, 100.0 * m->lowest_ppm / FLEET_PPM);
-		pack_kv_str(p, "vm", m->vm[0] ? m->vm : NULL);
-		pack_kv_u64(p, "vms", m->vms);
-		pack_kv_u64(p, "missed", m->missed);
-		pack_kv_u64(p, "interruptions", m->interruptions);
-		pack_kv_u64(p, "incidents", m->incidents);
-		pack_end(p);
-	}
-	pack_end(p);
-}
-
 /* Returns NULL for a site that does not report it. */
 static const char *failover_of(const struct fleet_report *r)
 {
@@ -78,138 +23,77 @@ static const char *failover_of(const struct fleet_report *r)
 }
 
 /* A release that is too old counts as one more alert, and only a critical one precedes it. */
-static void pack_report(const struct fleet_report *r, struct pack *p)
+static struct fleet_report_row describe_report(const struct fleet_report *r)
 {
-	const char *outdated = fleet_site_outdated(r), *alert = outdated && !r->critical ? outdated : r->alert;
+	const char *outdated = fleet_site_outdated(r), *backups = r->has_backups ? "ok" : "none";
 
-	pack_map(p);
-	pack_kv_str(p, "role", r->role);
-	pack_kv_bool(p, "delegate_identity", r->delegates_identity);
-	pack_kv_bool(p, "delegate_secrets", r->delegates_secrets);
-	pack_kv_str(p, "versions", r->versions);
-	pack_kv_u64(p, "nodes", r->nodes);
-	pack_kv_u64(p, "nodes_up", r->nodes_up);
-	pack_kv_u64(p, "nodes_asleep", r->nodes_asleep);
-	pack_kv_u64(p, "vms", r->vms);
-	pack_kv_u64(p, "vms_running", r->vms_running);
-	pack_kv_u64(p, "vms_not_up", r->vms_not_up);
-	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical + (outdated != nullptr));
-	pack_kv_str(p, "alert", alert[0] ? alert : NULL);
-	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
-	pack_kv_str(p, "failover", failover_of(r));
-	pack_kv_str(p, "risk", r->risk[0] ? r->risk : NULL);
-	pack_kv_u64(p, "level", r->cluster_level);
-	if (r->is_witness_host)
-		pack_kv_u64(p, "witnesses", r->witnesses);
-	pack_updates(r, p);
-	pack_scan(r, p);
-	pack_availability(r, p);
-	pack_key(p, "compliance");
-	if (r->policies > 0) {
-		pack_map(p);
-		pack_kv_u64(p, "policies", r->policies);
-		pack_kv_u64(p, "violations", r->violations);
-		pack_kv_u64(p, "exempted", r->exempted);
-		pack_end(p);
-	} else {
-		pack_nil(p);
-	}
-	pack_end(p);
+	return (struct fleet_report_row){.report = r,
+					 .alerts = (uint64_t)r->warnings + r->critical + (outdated != nullptr),
+					 .alert = outdated && !r->critical ? outdated : r->alert,
+					 .backups = r->backup_alerts ? "failing" : backups,
+					 .failover = failover_of(r),
+					 .is_witness_host = r->is_witness_host,
+					 .knows_updates = r->knows_updates,
+					 .knows_security = r->knows_security || r->security,
+					 .has_scan = r->clean || r->vulnerable || r->unknown,
+					 .has_policies = r->policies > 0};
 }
 
-static void pack_result(const struct rollout *r, const struct site *s, const struct progress *at, struct pack *p)
+static struct fleet_outcome_row describe_outcome(const struct rollout *r, const struct site *s,
+						 const struct progress *at)
 {
 	static const char *const names[FLEET_OUTCOMES] = {"pending", "soaking", "passed", "refused", "alerted"};
 	bool is_current = at->result.digest == at->wanted,
 	     is_previous = !is_current && at->fallback && at->result.digest == at->fallback;
 	const char *upgrade = hub_needs_upgrade(r, s, at), *text = is_current || is_previous ? at->result.text : "";
-	const char *reason = upgrade ? upgrade : text;
 
-	pack_map(p);
-	pack_kv_str(p, "name", r->spec.name);
-	pack_kv_str(p, "state", s->seen ? names[upgrade ? FLEET_PENDING : hub_outcome(at)] : "unknown");
-	pack_kv_str(p, "reason", reason[0] ? reason : NULL);
-	if (is_previous && !site_outdated(s))
-		pack_kv_str(p, "previous", names[at->result.outcome]);
-	if (at->result.drift[0])
-		pack_kv_str(p, "drift", at->result.drift);
-	pack_end(p);
-}
-
-static void pack_progress(const struct hub *h, const struct site *s, struct pack *p)
-{
-	pack_array(p);
-	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
-		const struct progress *at = s->progress[i];
-
-		if (h->rollouts[i].uid && at && at->wanted && at->rollout_stamp == h->rollouts[i].stamp)
-			pack_result(&h->rollouts[i], s, at, p);
-	}
-	pack_end(p);
+	return (struct fleet_outcome_row){
+		.name = r->spec.name,
+		.state = s->seen ? names[upgrade ? FLEET_PENDING : hub_outcome(at)] : "unknown",
+		.reason = upgrade ? upgrade : text,
+		.previous = is_previous && !site_outdated(s) ? names[at->result.outcome] : nullptr,
+		.drift = at->result.drift};
 }
 
 static void pack_site(const struct hub *h, const struct site *s, struct pack *p)
 {
-	char seen[32];
+	struct fleet_site_row row = {.name = s->spec.name,
+				     .health = health_of(s),
+				     .ring = s->spec.ring,
+				     .n_labels = s->spec.n_labels,
+				     .labels = s->spec.labels,
+				     .seen = s->seen_wall,
+				     .report = describe_report(&s->report)};
 
-	clock_format(s->seen_wall, seen, sizeof seen);
-	pack_map(p);
-	pack_kv_str(p, "name", s->spec.name);
-	pack_kv_u64(p, "ring", s->spec.ring);
-	pack_kv_str(p, "health", health_of(s));
-	pack_kv_str(p, "seen", s->seen_wall ? seen : NULL);
-	pack_key(p, "labels");
-	pack_map(p);
-	for (size_t i = 0; i < s->spec.n_labels; i++)
-		pack_kv_str(p, s->spec.labels[i].name, s->spec.labels[i].text);
-	pack_end(p);
-	pack_key(p, "report");
-	if (s->seen_wall)
-		pack_report(&s->report, p);
-	else
-		pack_nil(p);
-	pack_key(p, "rollouts");
-	pack_progress(h, s, p);
-	pack_end(p);
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
+		const struct progress *at = s->progress[i];
+
+		if (h->rollouts[i].uid && at && at->wanted && at->rollout_stamp == h->rollouts[i].stamp)
+			row.rollouts[row.n_rollouts++] = describe_outcome(&h->rollouts[i], s, at);
+	}
+	result_pack(p, &fleet_site_result, &row);
 }
 
-static void pack_window(const char *text, struct pack *p)
+static struct fleet_rollout_row describe_rollout(const struct rollout *r)
 {
+	bool is_paused = r->spec.paused && r->stored.state != FLEET_STOPPED;
+	struct fleet_rollout_row row = {.spec = &r->spec,
+					.status = &r->stored,
+					.state = is_paused ? "paused" : hub_state_name(r->stored.state),
+					.reason = r->reason,
+					.revision = r->revision,
+					.ring = r->stored.ring <= FLEET_RINGS_MAX ? r->stored.ring : 0};
 	struct calendar window;
-	char time[32] = "";
-
-	if (text[0] && calendar_parse_window(text, &window, NULL) == 0)
-		clock_format(calendar_next(&window, clock_wall()), time, sizeof time);
-	pack_kv_str(p, "next_window", time[0] ? time : NULL);
-}
-
-static void pack_rollout(const struct rollout *r, struct pack *p)
-{
-	uint32_t sites = 0, passed = 0, failed = 0;
 
 	for (const struct fleet_ring *ring = r->rings; ring <= r->rings + FLEET_RINGS_MAX; ring++) {
-		sites += ring->passed + ring->failed + ring->busy + ring->offline + ring->incomplete + ring->excused;
-		failed += ring->failed + ring->excused;
-		passed += ring->passed;
+		row.sites +=
+			ring->passed + ring->failed + ring->busy + ring->offline + ring->incomplete + ring->excused;
+		row.failed += ring->failed + ring->excused;
+		row.passed += ring->passed;
 	}
-	pack_map(p);
-	pack_kv_str(p, "name", r->spec.name);
-	pack_kv_u64(p, "revision", r->revision);
-	pack_kv_str(p, "state",
-		    r->spec.paused && r->stored.state != FLEET_STOPPED ? "paused" : hub_state_name(r->stored.state));
-	if (r->stored.ring > 0 && r->stored.ring <= FLEET_RINGS_MAX)
-		pack_kv_u64(p, "ring", r->stored.ring);
-	else
-		pack_kv_str(p, "ring", NULL);
-	pack_kv_bool(p, "revert", r->spec.revert);
-	pack_window(r->spec.window, p);
-	pack_kv_u64(p, "sites", sites);
-	pack_kv_u64(p, "passed", passed);
-	pack_kv_u64(p, "failed", failed);
-	pack_kv_bool(p, "awaits_approval", r->stored.awaits_approval);
-	pack_kv_bool(p, "blocked", r->stored.is_blocked);
-	pack_kv_str(p, "reason", r->reason[0] ? r->reason : NULL);
-	pack_end(p);
+	if (r->spec.window[0] && calendar_parse_window(r->spec.window, &window, nullptr) == 0)
+		row.next_window = calendar_next(&window, clock_wall());
+	return row;
 }
 
 void hub_answer_status(struct hub *h, const struct fleet_call *call)
@@ -218,27 +102,23 @@ void hub_answer_status(struct hub *h, const struct fleet_call *call)
 	struct fleet_reply reply = {.id = call->id};
 	struct buf result = {0};
 	struct pack p = {.out = &result};
+	struct fleet_page page = {0};
+	unsigned position = 0;
 	struct unpack u;
 	size_t i;
 
 	(void)unpack_str(unpack_key(fleet_open(&u, call->params), "after"), after, sizeof after);
 	(void)unpack_str(unpack_key(u.root, "name"), name, sizeof name);
 	unpack_free(&u);
-	pack_map(&p);
-	pack_key(&p, "sites");
-	pack_array(&p);
+	(void)result_pack_until(&p, &fleet_page_result, &page, &position);
 	for (i = 0; i < h->n_sites && result.len < PAGE_BYTES; i++)
 		if (name[0] ? strcmp(h->sites[i]->spec.name, name) == 0 : strcmp(h->sites[i]->spec.name, after) > 0)
 			pack_site(h, h->sites[i], &p);
-	pack_end(&p);
-	pack_kv_str(&p, "next", i < h->n_sites ? h->sites[i - 1]->spec.name : NULL);
-	pack_key(&p, "rollouts");
-	pack_array(&p);
+	page.next = i < h->n_sites ? h->sites[i - 1]->spec.name : nullptr;
 	for (i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 		if (h->rollouts[i].uid)
-			pack_rollout(&h->rollouts[i], &p);
-	pack_end(&p);
-	pack_end(&p);
+			page.rollouts[page.n_rollouts++] = describe_rollout(&h->rollouts[i]);
+	CHECK(result_pack_until(&p, &fleet_page_result, &page, &position));
 	reply.result = fleet_view(&result);
 	if (h->listing == 0)
 		reply = fleet_failure(call->id, PROTO_E_UNREACHABLE, "the hub is starting: retry");
@@ -258,7 +138,7 @@ void hub_send_figures(struct hub *h)
 				.is_previous = k > 0, .lowest_ppm = m->lowest_ppm, .incidents = m->incidents};
 
 			memcpy(figure.site, h->sites[i]->spec.name, sizeof figure.site);
-			if (is_known(m))
+			if (fleet_month_is_known(m))
 				message_encode(&fleet_figure_type, &figure, &list);
 		}
 	if (list.len != h->figures.len || (list.len > 0 && memcmp(list.data, h->figures.data, list.len) != 0))

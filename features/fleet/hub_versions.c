@@ -2,6 +2,7 @@
  * The rollouts as the log has them: the version that each sends, and its stored status. */
 #include "features/fleet/hub.h"
 #include "features/fleet/files/rollout.h"
+#include "features/fleet/results.h"
 
 #include <endian.h>
 #include <openssl/sha.h>
@@ -205,53 +206,30 @@ void hub_take_rollout(struct hub *h, const struct fleet_row *row)
 	unpack_free(&u);
 }
 
-static void pack_flag(struct pack *p, const char *key, bool is_set)
-{
-	if (is_set)
-		pack_kv_bool(p, key, true);
-}
-
 void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_status *s, usec_t now)
 {
 	struct fleet_save request = {.is_rollout = true, .revision = r->revision};
-	size_t rings = FLEET_RINGS_MAX;
+	struct fleet_saved_row row = {.status = s,
+				      .state = hub_state_name(s->state),
+				      .reason = r->reason,
+				      .site = s->culprit,
+				      .has_reason = s->state == FLEET_STOPPED || s->is_blocked,
+				      .ring = s->ring <= FLEET_RINGS_MAX ? s->ring : 0,
+				      .version = r->current.version,
+				      .revision = r->revision,
+				      .proven = s->proven,
+				      .digests = s->contents + 1,
+				      .n_digests = FLEET_RINGS_MAX};
 	struct buf status = {0};
-	struct pack p = {.out = &status};
 
 	if (now < r->next_save)
 		return;
 	r->next_save = now + SAVE_AGAIN_AFTER;
-	pack_map(&p);
-	pack_kv_str(&p, "state", hub_state_name(s->state));
-	if (s->ring > 0 && s->ring <= FLEET_RINGS_MAX)
-		pack_kv_u64(&p, "ring", s->ring);
-	pack_kv_str(&p, "reason", s->state == FLEET_STOPPED || s->is_blocked ? r->reason : NULL);
-	pack_flag(&p, "awaits_approval", s->awaits_approval);
-	pack_flag(&p, "blocked", s->is_blocked);
-	if (s->tolerate)
-		pack_kv_u64(&p, "tolerate", s->tolerate);
-	if (s->proven_revision)
-		pack_kv_u64(&p, "proven_revision", s->proven_revision);
-	pack_flag(&p, "lacks_values", s->lacks_values);
-	pack_flag(&p, "lacks_sites", s->lacks_sites);
-	pack_flag(&p, "has_rival", s->has_rival);
-	if (s->culprit[0]) {
-		pack_kv_str(&p, "site", s->culprit);
-		pack_kv_u64(&p, "site_digest", s->culprit_digest);
-	}
-	pack_kv_u64(&p, "version", r->current.version);
-	pack_kv_u64(&p, "revision", r->revision);
-	pack_kv_u64(&p, "proven", s->proven);
 	if (r->stored.inherited == inheritance_of(r))
-		pack_kv_u64(&p, "inherited", r->stored.inherited);
-	pack_key(&p, "digests");
-	pack_array(&p);
-	while (rings > 0 && !s->contents[rings])
-		rings--;
-	for (size_t i = 1; i <= rings; i++)
-		pack_u64(&p, s->contents[i]);
-	pack_end(&p);
-	pack_end(&p);
+		row.inherited = r->stored.inherited;
+	while (row.n_digests > 0 && !s->contents[row.n_digests])
+		row.n_digests--;
+	result_encode(&fleet_saved_result, &row, &status);
 	memcpy(request.name, r->spec.name, sizeof request.name);
 	request.value = fleet_view(&status);
 	web_pipe_put(&h->kedged, &fleet_save_type, &request);

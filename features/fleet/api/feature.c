@@ -2,6 +2,7 @@
  * Registers fleets with kedged. */
 #include "features/fleet/api/feature.h"
 #include "features/fleet/api/fleet.h"
+#include "features/fleet/results.h"
 #include "features/identity/api/logins.h"
 
 static const struct kind_ops *const kinds[] = {&fleet_site_ops, &fleet_rollout_ops, &fleet_link_ops, NULL};
@@ -9,13 +10,14 @@ static const struct kind_ops *const kinds[] = {&fleet_site_ops, &fleet_rollout_o
 /* clang-format off */
 static const struct method methods[] = {
 	{"fleet.status", METHOD_READ, VERB_READ, FLEET_SITE_KIND, params_fleet_status, .is_strict = true,
-	 .local = method_fleet_status,
+	 .local = method_fleet_status, .result = &fleet_page_result,
 	 .after = "encryption.report", .route = "GET /v1/fleet",
 	 .summary = "Read the reports of the sites and the state of rollouts"},
 	{"fleet-site.call", METHOD_READ, VERB_USE, FLEET_SITE_KIND, params_fleet_call, .is_strict = true,
-	 .local = method_fleet_call, .summary = "Call a method at the site"},
+	 .local = method_fleet_call, .result = &fleet_call_result, .summary = "Call a method at the site"},
 	{"fleet-site.token", METHOD_DERIVED, VERB_WRITE, FLEET_SITE_KIND, params_fleet_token, .is_strict = true,
-	 .change = method_fleet_token, .applied = method_fleet_token_created, .summary = "Create an enrolment token"},
+	 .change = method_fleet_token, .applied = method_fleet_token_created, .result = &fleet_token_result,
+	 .summary = "Create an enrolment token"},
 	{"fleet-rollout.approve", METHOD_CHANGE, VERB_WRITE, FLEET_ROLLOUT_KIND, params_fleet_approve, .is_strict = true,
 	 .change = method_fleet_approve, .summary = "Open the ring that awaits approval"},
 	{"fleet-rollout.retry", METHOD_CHANGE, VERB_WRITE, FLEET_ROLLOUT_KIND, params_fleet_retry, .is_strict = true,
@@ -25,10 +27,13 @@ static const struct method methods[] = {
 	{"fleet.cancel_revocation", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_fleet_revoke, .is_strict = true,
 	 .change = method_fleet_cancel_revocation, .summary = "Send a revocation to no further site"},
 	{"fleet.revocations", METHOD_READ, VERB_READ, LOGIN_KIND, params_fleet_revocations, .is_strict = true,
-	 .read = method_fleet_revocations, .summary = "List the revocations, or the sites of one"},
+	 .read = method_fleet_revocations, .result = &fleet_revocations_result,
+	 .summary = "List the revocations, or the sites of one"},
 	{"fleet-link.read", METHOD_READ, VERB_ADMINISTER, FLEET_LINK_KIND, params_fleet_read, .is_strict = true,
-	 .local = method_fleet_read, .summary = "Read a piece of the update that the hub offers"},
-	{"job.read_hub", METHOD_READ, VERB_REPORT, "job", .is_internal = true, .local = method_fleet_read},
+	 .local = method_fleet_read, .result = &fleet_piece_result,
+	 .summary = "Read a piece of the update that the hub offers"},
+	{"job.read_hub", METHOD_READ, VERB_REPORT, "job", .is_internal = true, .local = method_fleet_read,
+	 .result = &fleet_piece_result},
 	{"token.seed", METHOD_DERIVED, VERB_WRITE, "token", params_token_seed, .is_strict = true,
 	 .change = method_token_seed, .summary = "Create the seed of a new node"},
 	{0},

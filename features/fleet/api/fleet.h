@@ -54,6 +54,7 @@ void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *na
 /* ---- fleet_methods.c ---- */
 
 extern const struct param params_fleet_status[], params_fleet_call[], params_fleet_token[], params_token_seed[];
+extern const struct result fleet_call_result, fleet_token_result;
 void method_fleet_status(struct api *api, struct request *r);
 void method_fleet_call(struct api *api, struct request *r);
 int method_fleet_token(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
@@ -70,6 +71,7 @@ void fleet_expire(struct fleet *f, usec_t now);
 /* ---- fleet_images.c ---- */
 
 extern const struct param params_fleet_read[];
+extern const struct result fleet_piece_result;
 void method_fleet_read(struct api *api, struct request *r);
 void fleet_take_piece(struct fleet_side *side, struct fleet_piece *piece);
 void fleet_serve_read(struct fleet_side *side, const struct fleet_read *read);
@@ -85,6 +87,7 @@ void fleet_copy_except(const struct msgpack_object *map, const char *keys, struc
 /* ---- fleet_revocations.c ---- */
 
 extern const struct param params_fleet_revoke[], params_fleet_revocations[];
+extern const struct result fleet_revocations_result;
 int method_fleet_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_fleet_cancel_revocation(struct api *api, const struct msgpack_object *params, struct change *c,
 				   struct err *e);

@@ -41,6 +41,22 @@ void method_fleet_read(struct api *api, struct request *r)
 		web_pipe_put(&f->site.process.pipe, &fleet_read_type, &read);
 }
 
+static void put_data(const void *row, struct result_out *out)
+{
+	const struct fleet_piece *piece = row;
+
+	pack_bin(result_put_value(out), piece->data.p, piece->data.n);
+}
+
+#define S struct fleet_piece
+static const struct result_key fleet_piece_keys[] = {
+	{"size", RESULT_INTEGER, FROM(size), .help = "of the whole update, in bytes"},
+	{"data", RESULT_BINARY, .put = put_data},
+	{0},
+};
+#undef S
+const struct result fleet_piece_result = {"FleetPiece", fleet_piece_keys};
+
 void fleet_take_piece(struct fleet_side *side, struct fleet_piece *piece)
 {
 	struct request *r = fleet_take_waiter(fleet_state(side->api)->fleet, side, piece->id);
@@ -49,7 +65,7 @@ void fleet_take_piece(struct fleet_side *side, struct fleet_piece *piece)
 	if (!r)
 		return;
 	mask_text(piece->problem, "");
-	call_params(ARGS(ARG_U64("size", piece->size), ARG_BIN("data", piece->data.p, piece->data.n)), &result);
+	result_encode(&fleet_piece_result, piece, &result);
 	if (piece->problem[0])
 		ctl_answer(r, piece->is_missing ? PROTO_E_NOT_FOUND : PROTO_E_UNREACHABLE, piece->problem, NULL);
 	else

@@ -5,6 +5,7 @@
 #include "agent/api/requests/ctl_internal.h"
 #include "features/fleet/api/feature.h"
 #include "base/mask.h"
+#include "features/fleet/results.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -130,6 +131,7 @@ void method_fleet_status(struct api *api, struct request *r)
 {
 	struct buf empty = {0};
 	struct pack p = {.out = &empty};
+	unsigned position = 0;
 
 	if (!node_leads(api->node)) {
 		ctl_answer(r, PROTO_E_INVALID, "only the leader has the reports of sites: omit 'stale'", NULL);
@@ -139,18 +141,15 @@ void method_fleet_status(struct api *api, struct request *r)
 		relay(fleet_state(api)->fleet, r, &(struct fleet_call){0}, r->params);
 		return;
 	}
-	pack_map(&p);
-	pack_key(&p, "sites");
-	pack_array(&p);
-	pack_end(&p);
-	pack_key(&p, "rollouts");
-	pack_array(&p);
-	pack_end(&p);
-	pack_kv_str(&p, "next", NULL);
-	pack_end(&p);
+	while (!result_pack_until(&p, &fleet_page_result, &(struct fleet_page){0}, &position))
+		continue;
 	ctl_answer(r, 0, "", &empty);
 	buf_free(&empty);
 }
+
+/* It has whatever keys the method has returned at the site. */
+static const struct result_key fleet_call_keys[] = {{"", .type = RESULT_KEYS | AS_STREAM}, {0}};
+const struct result fleet_call_result = {"FleetSiteResponse", fleet_call_keys};
 
 void method_fleet_call(struct api *api, struct request *r)
 {
@@ -208,21 +207,33 @@ int method_fleet_token(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
+struct enrolment {
+	char token[PATH_BYTES_MAX];
+	usec_t expires;
+};
+
+#define S struct enrolment
+static const struct result_key fleet_token_keys[] = {
+	{"token", RESULT_STRING, FROM(token)},
+	{"expires", RESULT_TIME, FROM(expires)},
+	{0},
+};
+#undef S
+const struct result fleet_token_result = {"FleetToken", fleet_token_keys};
+
 int method_fleet_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
-	char name[NAME_BYTES_MAX] = "", addresses[FLEET_ADDRESSES_BYTES_MAX], text[PATH_BYTES_MAX];
+	char name[NAME_BYTES_MAX] = "", addresses[FLEET_ADDRESSES_BYTES_MAX];
 	struct fleet_credential credential;
+	struct enrolment row;
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	credential = fleet_credential_load(api, name);
 	if (!credential.token[0] || !find_addresses(api, params, addresses))
 		return err_set(e, PROTO_E_NOT_FOUND, "the token was already used");
-	pack_map(out);
-	(void)snprintf(text, sizeof text, "kedge-fleet:%s:%s:%s", name, credential.token, addresses);
-	pack_kv_str(out, "token", text);
-	clock_format(credential.expires, text, sizeof text);
-	pack_kv_str(out, "expires", text);
-	pack_end(out);
+	(void)snprintf(row.token, sizeof row.token, "kedge-fleet:%s:%s:%s", name, credential.token, addresses);
+	row.expires = credential.expires;
+	result_pack(out, &fleet_token_result, &row);
 	return 0;
 }
 

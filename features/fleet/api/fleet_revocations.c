@@ -244,71 +244,117 @@ int method_fleet_cancel_revocation(struct api *api, const struct msgpack_object 
 
 /* ---- listing ---- */
 
-static const char *const state_names[FLEET_REVOKED_STATES] = {"pending", "offline", "refused",   "outdated",
-							      "failed",  "ended",   "unmatched", "removed"};
-
-static void pack_sites(const struct fleet_revocation *r, struct pack *p)
-{
+struct site_row {
 	struct fleet_revoked entry;
+	const char *state, *id, *reason;
+};
 
-	pack_key(p, "sites");
-	pack_array(p);
-	for (size_t at = 0; fleet_revoked_next(r, &at, &entry);) {
-		bool has_error = entry.state == FLEET_REVOKED_FAILED && entry.detail[0];
+#define S struct site_row
+static const struct result_key site_keys[] = {
+	{"name", RESULT_STRING | OR_NULL, FROM(entry.site), COLUMN(1, "SITE", COLUMN_OWN), .help = "null for the hub"},
+	{"state", RESULT_STRING, FROM(state),
+	 .values = "pending|offline|refused|outdated|failed|ended|unmatched|removed", COLUMN(2, "STATE")},
+	{"logins", RESULT_INTEGER, FROM(entry.logins), COLUMN(4, "LOGINS")},
+	{"sessions", RESULT_INTEGER, FROM(entry.sessions), COLUMN(3, "SESSIONS")},
+	{"tokens", RESULT_INTEGER, FROM(entry.tokens), COLUMN(5, "TOKENS")},
+	{"id", RESULT_STRING | OR_NULL, FROM(id), .help = "the person's PROVIDER/ID at that site"},
+	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(6, "NOTE", COLUMN_OWN)},
+	{0},
+};
+#undef S
+static const struct result site_result = {"FleetRevocationSite", site_keys};
 
-		pack_map(p);
-		pack_kv_str(p, "name", entry.site[0] ? entry.site : NULL);
-		pack_kv_str(p, "state", state_names[entry.state]);
-		pack_kv_u64(p, "logins", entry.logins);
-		pack_kv_u64(p, "sessions", entry.sessions);
-		pack_kv_u64(p, "tokens", entry.tokens);
-		pack_kv_str(p, "id", entry.state == FLEET_REVOKED_ENDED && entry.detail[0] ? entry.detail : NULL);
-		pack_kv_str(p, "reason", has_error ? entry.detail : fleet_revoked_reason(entry.state));
-		pack_end(p);
+struct revocation_row {
+	const struct fleet_revocation *revocation;
+	struct tally tally;
+	const char *state;
+	bool with_sites;
+};
+
+/* The names of the counts are also those of the states, in the order of enum fleet_revoked_state. */
+#define S struct tally
+static const struct result_key counts_keys[] = {
+	{"pending", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_PENDING])},
+	{"offline", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_OFFLINE])},
+	{"refused", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_REFUSED])},
+	{"outdated", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_OUTDATED])},
+	{"failed", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_FAILED])},
+	{"ended", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_ENDED])},
+	{"unmatched", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_UNMATCHED])},
+	{"removed", RESULT_INTEGER, FROM(sites[FLEET_REVOKED_REMOVED])},
+	{0},
+};
+#undef S
+static const struct result counts_result = {"FleetRevocationCounts", counts_keys};
+static_assert(ARRAY_LEN(counts_keys) == FLEET_REVOKED_STATES + 1);
+
+static void put_sites(const void *row, struct result_out *out)
+{
+	struct site_row site;
+
+	for (size_t at = 0; fleet_revoked_next(((const struct revocation_row *)row)->revocation, &at, &site.entry);) {
+		const struct fleet_revoked *entry = &site.entry;
+		bool has_error = entry->state == FLEET_REVOKED_FAILED && entry->detail[0];
+
+		site.state = counts_keys[entry->state].name;
+		site.id = entry->state == FLEET_REVOKED_ENDED ? entry->detail : nullptr;
+		site.reason = has_error ? entry->detail : fleet_revoked_reason(entry->state);
+		result_put_row(out, &site);
 	}
-	pack_end(p);
 }
 
-static void pack_revocation(const struct fleet_revocation *r, bool with_sites, struct pack *p)
+#define S struct revocation_row
+static const struct result_key revocation_keys[] = {
+	{"user", RESULT_STRING, VIA(revocation, user)},
+	{"id", RESULT_STRING | OR_NULL, VIA(revocation, subject), .help = "the person's PROVIDER/ID at the hub"},
+	{"by", RESULT_STRING, VIA(revocation, by)},
+	{"created", RESULT_TIME, VIA(revocation, created)},
+	{"state", RESULT_STRING, FROM(state), .values = "starting|open|complete|unmatched"},
+	{"matched", RESULT_BOOLEAN, FROM(tally.has_matched)},
+	{"counts", RESULT_OBJECT, FROM(tally), .of = &counts_result, .help = "the sites in each state"},
+	{"sites", RESULT_OBJECT | AS_LIST, .put = put_sites, WHEN(with_sites), .of = &site_result,
+	 .help = "only with the parameter `user`"},
+	{0},
+};
+#undef S
+static const struct result revocation_result = {"FleetRevocation", revocation_keys};
+
+static void put_revocation(const struct fleet_revocation *r, bool with_sites, struct result_out *out)
 {
 	const struct tally t = tally_of(r);
-	char created[32];
+	const char *state = t.is_open ? "open" : t.has_matched ? "complete" : "unmatched";
 
-	clock_format(r->created, created, sizeof created);
-	pack_map(p);
-	pack_kv_str(p, "user", r->user);
-	pack_kv_str(p, "id", r->subject[0] ? r->subject : NULL);
-	pack_kv_str(p, "by", r->by);
-	pack_kv_str(p, "created", created);
-	pack_kv_str(p, "state",
-		    !r->is_started  ? "starting"
-		    : t.is_open     ? "open"
-		    : t.has_matched ? "complete"
-				    : "unmatched");
-	pack_kv_bool(p, "matched", t.has_matched);
-	pack_key(p, "counts");
-	pack_map(p);
-	for (size_t i = 0; i < FLEET_REVOKED_STATES; i++)
-		pack_kv_u64(p, state_names[i], t.sites[i]);
-	pack_end(p);
-	if (with_sites)
-		pack_sites(r, p);
-	pack_end(p);
+	result_put_row(out, &(struct revocation_row){r, t, r->is_started ? state : "starting", with_sites});
 }
 
-static void pack_all(struct api *api, struct pack *p)
+struct query {
+	struct api *api;
+	const struct fleet_revocation *only; /* NULL: all */
+};
+
+static void put_revocations(const void *row, struct result_out *out)
 {
+	const struct query *q = row;
 	struct fleet_revocation r;
 	struct buf stored = {0};
-	size_t n;
-	struct tally *all = load_all(api, &n);
+	size_t n = 0;
+	struct tally *all = q->only ? nullptr : load_all(q->api, &n);
 
+	if (q->only)
+		put_revocation(q->only, true, out);
 	for (size_t i = 0; i < n; i++)
-		if (load(api, all[i].name, &stored, &r))
-			pack_revocation(&r, false, p);
+		if (load(q->api, all[i].name, &stored, &r))
+			put_revocation(&r, false, out);
 	buf_free(&stored);
 	free(all);
 }
+
+static const struct result_key fleet_revocations_keys[] = {
+	{"revocations", RESULT_OBJECT | AS_LIST, .put = put_revocations, .of = &revocation_result,
+	 .help = "newest first"},
+	{0},
+};
+const struct result fleet_revocations_result = {"FleetRevocationList", fleet_revocations_keys};
 
 int method_fleet_revocations(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
@@ -317,17 +363,8 @@ int method_fleet_revocations(struct api *api, const struct msgpack_object *param
 	struct buf stored = {0};
 	int rc = is_one ? find(api, params, &stored, &r, e) : 0;
 
-	if (rc == 0) {
-		pack_map(out);
-		pack_key(out, "revocations");
-		pack_array(out);
-		if (is_one)
-			pack_revocation(&r, true, out);
-		else
-			pack_all(api, out);
-		pack_end(out);
-		pack_end(out);
-	}
+	if (rc == 0)
+		result_pack(out, &fleet_revocations_result, &(struct query){api, is_one ? &r : nullptr});
 	buf_free(&stored);
 	return rc;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge fleet revoke and kedge fleet revocations. */
 #include "cli/client/follow.h"
+#include "cli/cluster/placement.h"
+#include "cli/output/result_table.h"
 #include "features/fleet/cli/fleet.h"
 
 #include <stdio.h>
@@ -36,28 +38,24 @@ static bool is_starting(const struct msgpack_object *revocation)
 	return strcmp(text_of(revocation, "state", state, sizeof state), "starting") == 0;
 }
 
+static void add_site_cell(struct table *t, const char *key, const struct msgpack_object *site)
+{
+	char text[REASON_BYTES_MAX];
+
+	if (text_of(site, key, text, sizeof text)[0])
+		table_cell(t, "%s", text);
+	else if (strcmp(key, "name") == 0)
+		table_cell(t, "(hub)");
+	else
+		table_text_cell(t, site, "id");
+}
+
 static void print_sites(const struct msgpack_object *revocation)
 {
-	static const char *const titles[] = {"SITE", "STATE", "SESSIONS", "LOGINS", "TOKENS", "NOTE"};
-	const struct msgpack_object *site;
-	char text[REASON_BYTES_MAX];
-	struct table t;
-
 	if (unpack_count(unpack_key(revocation, "sites")) > 0)
-		table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (site = unpack_at(unpack_key(revocation, "sites"), i)); i++) {
-		table_cell(&t, "%s", text_of(site, "name", text, sizeof text)[0] ? text : "(hub)");
-		table_cell(&t, "%s", text_of(site, "state", text, sizeof text));
-		table_cell(&t, "%u", (unsigned)number_of(site, "sessions"));
-		table_cell(&t, "%u", (unsigned)number_of(site, "logins"));
-		table_cell(&t, "%u", (unsigned)number_of(site, "tokens"));
-		table_cell(&t, "%s",
-			   text_of(site, "reason", text, sizeof text)[0] || text_of(site, "id", text, sizeof text)[0]
-				   ? text
-				   : "-");
-	}
-	if (unpack_count(unpack_key(revocation, "sites")) > 0)
-		table_print(&t, "");
+		(void)result_view_print(
+			&(struct result_view){"sites", "FleetRevocationSite", .add_own_cell = add_site_cell},
+			revocation);
 	if (count_of(revocation, "unmatched") > 0)
 		(void)printf("Sites at which the name matches nothing: %u\n", count_of(revocation, "unmatched"));
 }

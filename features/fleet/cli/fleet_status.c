@@ -2,6 +2,8 @@
  * kedge fleet status. */
 #include "features/fleet/cli/fleet.h"
 
+#include "cli/output/result_table.h"
+
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -140,11 +142,13 @@ static void print_sites(const struct msgpack_object *sites)
 	table_print(&t, "");
 }
 
-static void reason_cell(struct table *t, const struct msgpack_object *rollout)
+static void add_rollout_cell(struct table *t, const char *key, const struct msgpack_object *rollout)
 {
 	char text[REASON_BYTES_MAX];
 
-	if (text_of(rollout, "drift", text, sizeof text)[0])
+	if (strcmp(key, "passed") == 0)
+		ratio_cell(t, rollout, "passed", "sites");
+	else if (text_of(rollout, "drift", text, sizeof text)[0])
 		table_cell(t, "drift: %s", text);
 	else if (text_of(rollout, "previous", text, sizeof text)[0] && !unpack_is_str(unpack_key(rollout, "reason")))
 		table_cell(t, "the previous version is %s", text);
@@ -152,26 +156,15 @@ static void reason_cell(struct table *t, const struct msgpack_object *rollout)
 		cell(t, rollout, "reason");
 }
 
-static void print_rollouts(const struct msgpack_object *rollouts, bool is_of_site)
+/* Prints the rollouts of @parent, which is the fleet or one site, as the @result that they are. */
+static void print_rollouts(const struct msgpack_object *parent, const char *result)
 {
-	static const char *const all[] = {"ROLLOUT", "STATE", "RING", "PASSED", "REASON"};
-	static const char *const one[] = {"ROLLOUT", "STATE", "REASON"};
-	struct table t;
+	const struct msgpack_object *rollouts = unpack_key(parent, "rollouts");
 
 	if (unpack_count(rollouts) == 0)
 		return;
 	(void)putchar('\n');
-	table_begin(&t, is_of_site ? ARRAY_LEN(one) : ARRAY_LEN(all), is_of_site ? one : all);
-	for (size_t i = 0; i < unpack_count(rollouts); i++) {
-		cell(&t, unpack_at(rollouts, i), "name");
-		cell(&t, unpack_at(rollouts, i), "state");
-		if (!is_of_site) {
-			cell(&t, unpack_at(rollouts, i), "ring");
-			ratio_cell(&t, unpack_at(rollouts, i), "passed", "sites");
-		}
-		reason_cell(&t, unpack_at(rollouts, i));
-	}
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"rollouts", result, .add_own_cell = add_rollout_cell}, parent);
 	for (size_t i = 0; i < unpack_count(rollouts); i++) {
 		char name[NAME_BYTES_MAX], time[NAME_BYTES_MAX];
 
@@ -189,7 +182,8 @@ static void print_fleet(const struct args *args, const struct msgpack_object *st
 		print_sites(sites);
 	else
 		(void)printf("no sites; add one with kedge fleet token SITE\n");
-	print_rollouts(unpack_key(args->n_words ? unpack_at(sites, 0) : status, "rollouts"), args->n_words > 0);
+	print_rollouts(args->n_words ? unpack_at(sites, 0) : status,
+		       args->n_words ? "FleetOutcome" : "FleetRolloutOverview");
 }
 
 int fleet_show(const struct args *args, fleet_printer *print, struct err *e)

@@ -23,11 +23,11 @@ static int method_refresh(struct api *api, const struct msgpack_object *, struct
 
 static const struct method methods[] = {
 	{"site.versions", METHOD_READ, VERB_READ, "node", .is_strict = true, .read = updates_list_versions,
-	 .summary = "List the software and the pending updates of the nodes"},
+	 .result = &updates_versions_result, .summary = "List the software and the pending updates of the nodes"},
 	{"node.check_updates", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
 	 .read = method_refresh, .summary = "Fetch the node's list of updates"},
 	{"node.logs", METHOD_NODE, VERB_ADMINISTER, "node", params_node_logs, .is_strict = true,
-	 .local = updates_serve_logs, .summary = "Read the end of the node's journal"},
+	 .local = updates_serve_logs, .result = &updates_log_result, .summary = "Read the end of the node's journal"},
 	{0},
 };
 

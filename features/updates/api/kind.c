@@ -218,29 +218,41 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 	readiness_wait(ret, u.status.phase == UPDATE_NEW && why.code ? NEEDS_OTHERS : NEEDS_NOTHING, "%s", why.text);
 }
 
+struct status_row {
+	const struct update_status *status;
+	const char *state, *remaining[NODES_MAX];
+	size_t n_remaining;
+	usec_t next_run;
+};
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state),
+	 .values = "new|checking|downloading|waiting|installing|done|failed|idle|unknown"},
+	{"target", RESULT_STRING | OR_NULL, VIA(status, target), .help = "the version that it installs"},
+	{"remaining", RESULT_STRING | AS_LIST, EACH(remaining, n_remaining), .help = "the nodes"},
+	{"error", RESULT_STRING | OR_NULL, VIA(status, error)},
+	{"next_run", RESULT_TIME | OR_NULL, FROM(next_run)},
+	{"left_out", RESULT_STRING | OR_NULL, VIA(status, left_out), .help = "why a scheduled run was"},
+	{0},
+};
+#undef S
+static const struct result status_result = {"HostUpdateStatus", status_keys};
+
 static void status(struct api *api, const char *name, struct pack *p)
 {
 	static const char *const states[] = {"new", "checking", "downloading", "installing", "done", "failed", "idle"};
 	const struct update u = load(api, name);
 	struct store_node nodes[NODES_MAX];
-	size_t n = update_nodes(api, &u, nodes);
 	const char *state = u.status.phase < ARRAY_LEN(states) ? states[u.status.phase] : "unknown";
-	usec_t next_run = update_next_run(&u);
-	char time[32];
+	struct status_row row = {.status = &u.status,
+				 .state = u.status.phase == UPDATE_INSTALLING && !u.status.node ? "waiting" : state,
+				 .n_remaining = update_nodes(api, &u, nodes),
+				 .next_run = update_next_run(&u)};
 
-	clock_format(next_run, time, sizeof time);
-	pack_map(p);
-	pack_kv_str(p, "state", u.status.phase == UPDATE_INSTALLING && !u.status.node ? "waiting" : state);
-	pack_kv_str(p, "target", u.status.target[0] ? u.status.target : NULL);
-	pack_key(p, "remaining");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		pack_str(p, nodes[i].name);
-	pack_end(p);
-	pack_kv_str(p, "error", u.status.error[0] ? u.status.error : NULL);
-	pack_kv_str(p, "next_run", next_run ? time : NULL);
-	pack_kv_str(p, "left_out", u.status.left_out[0] ? u.status.left_out : NULL);
-	pack_end(p);
+	for (size_t i = 0; i < row.n_remaining; i++)
+		row.remaining[i] = nodes[i].name;
+	result_pack(p, &status_result, &row);
 }
 
 /* An update that continued would reboot the new nodes during the recovery. A schedule resumes, unless it had
@@ -275,4 +287,5 @@ const struct kind_ops host_update_ops = {.kind = &host_update_kind,
 					 .restore_status = restore_status,
 					 .validate = validate,
 					 .readiness = readiness,
-					 .status = status};
+					 .status = status,
+					 .status_result = &status_result};

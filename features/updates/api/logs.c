@@ -47,16 +47,21 @@ static void read_cb(uv_work_t *work)
 	updates_mask(r->text, r->length);
 }
 
+#define S struct reader
+static const struct result_key updates_log_keys[] = {
+	{"node", RESULT_STRING, VIA(api, name)},
+	{"text", RESULT_STRING, FROM(text)},
+	{0},
+};
+#undef S
+const struct result updates_log_result = {"NodeLog", updates_log_keys};
+
 static void done_cb(uv_work_t *work, int)
 {
 	struct reader *r = work->data;
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_kv_str(&p, "node", r->api->name);
-	pack_kv_str(&p, "text", r->text);
-	pack_end(&p);
+	result_encode(&updates_log_result, r, &result);
 	ctl_answer(r->request, r->is_complete ? 0 : PROTO_E_CONFLICT,
 		   "the node's journal did not respond in time; request fewer lines", &result);
 	updates_of(r->api)->own.log_readers--;

@@ -74,42 +74,72 @@ static bool is_checked(const struct software *s)
 
 /* ---- site.versions ---- */
 
-static void pack_text(struct pack *p, const char *key, const char *text)
+struct node_row {
+	const char *name, *available;
+	const struct software *software;
+	bool knows_pending, knows_security;
+};
+
+#define S struct node_row
+static const struct result_key node_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"version", RESULT_STRING | OR_NULL, VIA(software, version), .help = "of Kedge"},
+	{"available", RESULT_STRING | OR_NULL, FROM(available), .help = "the newest version that it can install"},
+	{"os", RESULT_STRING | OR_NULL, VIA(software, os)},
+	{"kernel", RESULT_STRING | OR_NULL, VIA(software, kernel)},
+	{"qemu", RESULT_STRING | OR_NULL, VIA(software, qemu)},
+	{"pending", RESULT_INTEGER, VIA(software, pending), KNOWN(knows_pending), .help = "updates; null if unknown"},
+	{"security", RESULT_INTEGER, VIA(software, security), KNOWN(knows_security),
+	 .help = "updates; null if unknown"},
+	{"checked_sec_ago", RESULT_INTEGER | OR_NULL, VIA(software, checked_age)},
+	{"needs_reboot", RESULT_BOOLEAN, VIA(software, needs_reboot)},
+	{"is_checking", RESULT_BOOLEAN, VIA(software, is_checking)},
+	{"problem", RESULT_STRING | OR_NULL, VIA(software, problem)},
+	{"image_age_sec", RESULT_INTEGER | OR_NULL, VIA(software, image.age)},
+	{"previous", RESULT_STRING | OR_NULL, VIA(software, image.previous),
+	 .help = "the host image that it can return to"},
+	{0},
+};
+#undef S
+static const struct result node_result = {"NodeVersions", node_keys};
+
+static void put_nodes(const void *row, struct result_out *out)
 {
-	pack_kv_str(p, key, text[0] ? text : NULL);
+	static const struct software silent = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
+	static const struct software asleep = {.problem = "no report: the node is asleep"};
+	struct api *api = (struct api *)row;
+	struct store_node hosts[NODES_MAX];
+
+	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
+		const struct software *s = updates_report(api, hosts[i].node);
+
+		if (!s)
+			s = store_node_is_off(&hosts[i]) ? &asleep : &silent;
+		result_put_row(out, &(struct node_row){.name = hosts[i].name,
+						       .available = is_checked(s) ? s->available : nullptr,
+						       .software = s,
+						       .knows_pending = is_checked(s) && !s->lacks_pending,
+						       .knows_security = is_checked(s) && s->knows_security});
+	}
 }
 
-static void pack_count(struct pack *p, const char *key, bool is_known, uint64_t count)
-{
-	if (is_known)
-		pack_kv_u64(p, key, count);
-	else
-		pack_kv_str(p, key, NULL);
-}
+struct witness_row {
+	const char *name, *version;
+};
 
-static void pack_node(const char *name, const struct software *s, struct pack *p)
-{
-	pack_map(p);
-	pack_kv_str(p, "name", name);
-	pack_text(p, "version", s->version);
-	pack_text(p, "available", is_checked(s) ? s->available : "");
-	pack_text(p, "os", s->os);
-	pack_text(p, "kernel", s->kernel);
-	pack_text(p, "qemu", s->qemu);
-	pack_count(p, "pending", is_checked(s) && !s->lacks_pending, s->pending);
-	pack_count(p, "security", is_checked(s) && s->knows_security, s->security);
-	pack_count(p, "checked_sec_ago", s->checked_age > 0, s->checked_age);
-	pack_kv_bool(p, "needs_reboot", s->needs_reboot);
-	pack_kv_bool(p, "is_checking", s->is_checking);
-	pack_text(p, "problem", s->problem);
-	pack_count(p, "image_age_sec", s->image.age > 0, s->image.age);
-	pack_text(p, "previous", s->image.previous);
-	pack_end(p);
-}
+#define S struct witness_row
+static const struct result_key witness_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"version", RESULT_STRING | OR_NULL, FROM(version)},
+	{0},
+};
+#undef S
+static const struct result witness_result = {"WitnessVersion", witness_keys};
 
 /* It is upgraded by hand, and reports only its release. */
-static void pack_witness(struct api *api, struct pack *p)
+static void put_witness(const void *row, struct result_out *out)
 {
+	struct api *api = (struct api *)row;
 	struct store_node nodes[NODES_MAX];
 	struct node_peer_status s;
 
@@ -117,34 +147,21 @@ static void pack_witness(struct api *api, struct pack *p)
 		if (!store_node_is_witness(&nodes[i]))
 			continue;
 		node_peer_status(api->node, nodes[i].node, &s);
-		pack_key(p, "witness");
-		pack_map(p);
-		pack_kv_str(p, "name", nodes[i].name);
-		pack_text(p, "version", s.lease ? s.info.agent_version : "");
-		pack_end(p);
+		result_put_row(out, &(struct witness_row){nodes[i].name, s.lease ? s.info.agent_version : nullptr});
 		return;
 	}
 }
 
+static const struct result_key updates_versions_keys[] = {
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &node_result},
+	{"witness", RESULT_OBJECT | OR_ABSENT, .put = put_witness, .of = &witness_result},
+	{0},
+};
+const struct result updates_versions_result = {"SiteVersions", updates_versions_keys};
+
 int updates_list_versions(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	static const struct software silent = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
-	static const struct software asleep = {.problem = "no report: the node is asleep"};
-	struct store_node hosts[NODES_MAX];
-
-	pack_map(out);
-	pack_key(out, "nodes");
-	pack_array(out);
-	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
-		const struct software *s = updates_report(api, hosts[i].node);
-
-		if (!s && store_node_is_off(&hosts[i]))
-			s = &asleep;
-		pack_node(hosts[i].name, s ? s : &silent, out);
-	}
-	pack_end(out);
-	pack_witness(api, out);
-	pack_end(out);
+	result_pack(out, &updates_versions_result, api);
 	return 0;
 }
 

@@ -132,11 +132,13 @@ void updates_mask(char *text, size_t n);
 
 /* logs.c */
 extern const struct param params_node_logs[];
+extern const struct result updates_log_result;
 void updates_serve_logs(struct api *api, struct request *request);
 
 /* reports.c */
 extern const struct alert_type updates_alerts[];
 extern const struct metric updates_metrics[];
+extern const struct result updates_versions_result;
 void updates_publish(struct api *api, const struct software *own);
 void updates_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n);
 const struct software *updates_report(struct api *api, node_id_t node); /* NULL: none is recent */

@@ -7,6 +7,7 @@
 #include "agent/api/alerts/troubles.h"
 #include "features/fleet/api/feature.h"
 #include "base/mask.h"
+#include "features/fleet/results.h"
 
 #include <string.h>
 
@@ -24,24 +25,39 @@ struct fleet_credential fleet_credential_load(struct api *api, const char *site)
 	return credential;
 }
 
+struct connection {
+	const char *state, *error;
+};
+
+#define S struct connection
+static const struct result_key site_status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "enrolled|unenrolled"},
+	{0},
+};
+static const struct result site_status_result = {"FleetSiteStatus", site_status_keys};
+
+static const struct result_key link_status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "connected|connecting|unknown"},
+	{"error", RESULT_STRING | OR_NULL, FROM(error)},
+	{0},
+};
+static const struct result link_status_result = {"FleetLinkStatus", link_status_keys};
+#undef S
+
 static void pack_site(struct api *api, const char *name, struct pack *p)
 {
-	struct fleet_credential credential = fleet_credential_load(api, name);
+	bool is_enrolled = fleet_credential_load(api, name).key[0];
 
-	pack_map(p);
-	pack_kv_str(p, "state", credential.key[0] ? "enrolled" : "unenrolled");
-	pack_end(p);
+	result_pack(p, &site_status_result, &(struct connection){.state = is_enrolled ? "enrolled" : "unenrolled"});
 }
 
 static void pack_link(struct api *api, const char *, struct pack *p)
 {
 	struct fleet_summary s =
 		fleet_state(api)->fleet ? fleet_state(api)->fleet->site.summary : (struct fleet_summary){0};
+	const char *state = s.is_connected ? "connected" : node_leads(api->node) ? "connecting" : "unknown";
 
-	pack_map(p);
-	pack_kv_str(p, "state", s.is_connected ? "connected" : node_leads(api->node) ? "connecting" : "unknown");
-	pack_kv_str(p, "error", s.problem[0] ? s.problem : NULL);
-	pack_end(p);
+	result_pack(p, &link_status_result, &(struct connection){state, s.problem});
 }
 
 static void judge_link(struct api *api, const char *, struct readiness *r)
@@ -240,13 +256,10 @@ static void add_site_effects(struct api *api, const char *name, struct buf *effe
 static void restore_rollout(const void *, const struct msgpack_object *old, struct buf *ret)
 {
 	char state[NAME_BYTES_MAX] = "running";
-	struct pack p = {.out = ret};
 
 	(void)unpack_str(unpack_key(old, unpack_key(old, "rebuilt") ? "rebuilt" : "state"), state, sizeof state);
-	pack_map(&p);
-	pack_kv_str(&p, "rebuilt", state);
-	pack_kv_u64(&p, "proven", number_in(old, "proven"));
-	pack_end(&p);
+	result_encode(&fleet_saved_result,
+		      &(struct fleet_saved_row){.rebuilt = state, .proven = number_in(old, "proven")}, ret);
 }
 
 /* Using a site means calling it, with no more than the caller's own role. */
@@ -258,6 +271,7 @@ const struct kind_ops fleet_site_ops = {
 	.limit = FLEET_SITES_MAX,
 	.gives_access = true,
 	.status = pack_site,
+	.status_result = &site_status_result,
 	.readiness = judge_site,
 	.deletion_effects = add_site_effects,
 };
@@ -271,6 +285,7 @@ const struct kind_ops fleet_rollout_ops = {
 	.gives_access = true,
 	.is_one_time = true,
 	.validate = validate_rollout,
+	.status_result = &fleet_saved_result,
 	.restore_status = restore_rollout,
 	.readiness = judge_rollout,
 };
@@ -284,5 +299,6 @@ const struct kind_ops fleet_link_ops = {
 	.outlasts_grant = true,
 	.gives_access = true,
 	.status = pack_link,
+	.status_result = &link_status_result,
 	.readiness = judge_link,
 };
