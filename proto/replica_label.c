@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "proto/proto.h"
+#include "proto/result.h"
 
 #include <endian.h>
 #include <stdio.h>
@@ -90,28 +91,35 @@ bool unused_files_are_set_aside(const struct unused_files *f)
 	return f->label.volume[0] && strcmp(f->label.volume, f->id) != 0;
 }
 
-static void pack_text(struct pack *p, const char *key, const char *text)
-{
-	pack_kv_str(p, key, text[0] ? text : NULL);
-}
-
-void unused_files_pack(const struct unused_files *f, struct pack *p)
+static void put_content(const void *row, struct result_out *out)
 {
 	static const char *const contents[] = {"replica", "incomplete", "damaged", "snapshots"};
-	char written[32] = "";
+	const struct unused_files *f = row;
 
-	if (f->written)
-		clock_format(f->written, written, sizeof written);
-	pack_kv_str(p, "id", f->id);
-	pack_kv_str(p, "content", f->content < ARRAY_LEN(contents) ? contents[f->content] : "unknown");
-	pack_kv_bool(p, "is_set_aside", unused_files_are_set_aside(f));
-	pack_text(p, "volume", f->label.name);
-	pack_text(p, "vm", f->label.vm);
-	pack_text(p, "project", f->label.project);
-	pack_text(p, "from_node", f->label.node);
-	pack_text(p, "from_cluster", f->label.cluster);
-	pack_kv_bool(p, "encrypted", f->is_encrypted);
-	pack_kv_u64(p, "size_bytes", f->size);
-	pack_kv_u64(p, "used_bytes", f->allocated);
-	pack_text(p, "written", written);
+	result_put_text(out, f->content < ARRAY_LEN(contents) ? contents[f->content] : "unknown");
 }
+
+static void put_set_aside(const void *row, struct result_out *out)
+{
+	result_put_bool(out, unused_files_are_set_aside(row));
+}
+
+#define S struct unused_files
+static const struct result_key unused_files_keys[] = {
+	{"id", RESULT_STRING, FROM(id), COLUMN(1, "ID")},
+	{"content", RESULT_STRING, .put = put_content, .values = "replica|incomplete|damaged|snapshots|unknown",
+	 COLUMN(2, "CONTENT", COLUMN_OWN)},
+	{"is_set_aside", RESULT_BOOLEAN, .put = put_set_aside},
+	{"volume", RESULT_STRING | OR_NULL, FROM(label.name), COLUMN(3, "VOLUME")},
+	{"vm", RESULT_STRING | OR_NULL, FROM(label.vm), COLUMN(4, "VM")},
+	{"project", RESULT_STRING | OR_NULL, FROM(label.project)},
+	{"from_node", RESULT_STRING | OR_NULL, FROM(label.node), COLUMN(5, "FROM")},
+	{"from_cluster", RESULT_STRING | OR_NULL, FROM(label.cluster)},
+	{"encrypted", RESULT_BOOLEAN, FROM(is_encrypted)},
+	{"size_bytes", RESULT_INTEGER, FROM(size), COLUMN(6, "SIZE", COLUMN_SIZE)},
+	{"used_bytes", RESULT_INTEGER, FROM(allocated), COLUMN(7, "USED", COLUMN_SIZE)},
+	{"written", RESULT_TIME | OR_NULL, FROM(written), COLUMN(8, "WRITTEN")},
+	{0},
+};
+#undef S
+const struct result unused_files_result = {"UnusedFiles", unused_files_keys};

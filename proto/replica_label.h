@@ -54,8 +54,7 @@ uint64_t replica_label_owner(const struct replica_label *label);
 /* [any] V73: a former replica of @f->label.volume, under a new ID. */
 bool unused_files_are_set_aside(const struct unused_files *f);
 
-struct pack;
-/* [any] Add the fields that users see to an open map. */
-void unused_files_pack(const struct unused_files *f, struct pack *p);
+/* What users see of a struct unused_files. */
+extern const struct result unused_files_result;
 
 #endif

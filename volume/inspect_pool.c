@@ -3,6 +3,7 @@
 #include "volume/inspect_pool.h"
 
 #include "proto/proto.h"
+#include "proto/result.h"
 #include "volume/pool/pool_scan.h"
 
 #include <unistd.h>
@@ -51,11 +52,8 @@ bool inspect_pool(const char *dir, FILE *out, bool json)
 	pack_map(&p);
 	pack_key(&p, "files");
 	pack_array(&p);
-	for (size_t at = 0; at < found.len; at += sizeof f) {
-		pack_map(&p);
-		unused_files_pack(memcpy(&f, found.data + at, sizeof f), &p);
-		pack_end(&p);
-	}
+	for (size_t at = 0; at < found.len; at += sizeof f)
+		result_pack(&p, &unused_files_result, memcpy(&f, found.data + at, sizeof f));
 	pack_end(&p);
 	pack_end(&p);
 	print(&packed, out, json);

@@ -3,6 +3,7 @@
 #include "features/guest_metrics/sample.h"
 
 #include "base/codec.h"
+#include "proto/result.h"
 
 #include <jansson.h>
 #include <stdlib.h>
@@ -242,34 +243,37 @@ void sample_read_console(const char *bytes, size_t n, struct guest_sample *s)
 
 /* ---- packing ---- */
 
-static void pack_text(struct pack *p, const char *key, const char *text)
+static void put_space(const void *row, struct result_out *out)
 {
-	pack_kv_str(p, key, text[0] ? text : NULL);
+	result_put_text(out, fullness_names[((const struct file_system *)row)->fullness]);
 }
 
-void sample_pack(const struct guest_sample *s, bool has_console, struct pack *p)
-{
-	pack_text(p, "os", s->os);
-	pack_text(p, "kernel", s->kernel);
-	if (s->memory_bytes) {
-		pack_kv_u64(p, "memory_bytes", s->memory_bytes);
-		pack_kv_u64(p, "memory_available_bytes", s->memory_available_bytes);
-	}
-	pack_key(p, "file_systems");
-	pack_array(p);
-	for (const struct file_system *fs = s->file_systems; fs < s->file_systems + s->n_file_systems; fs++) {
-		pack_map(p);
-		pack_kv_str(p, "mount", fs->mount);
-		pack_text(p, "type", fs->type);
-		pack_text(p, "serial", fs->serial);
-		pack_kv_u64(p, "used_bytes", fs->used_bytes);
-		pack_kv_u64(p, "total_bytes", fs->total_bytes);
-		pack_kv_str(p, "space", fullness_names[fs->fullness]);
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_text(p, "console", has_console ? s->console : "");
-}
+#define S struct file_system
+static const struct result_key file_system_keys[] = {
+	{"mount", RESULT_STRING, FROM(mount)},
+	{"type", RESULT_STRING | OR_NULL, FROM(type)},
+	{"serial", RESULT_STRING | OR_NULL, FROM(serial), .help = "of its first disk"},
+	{"used_bytes", RESULT_INTEGER, FROM(used_bytes)},
+	{"total_bytes", RESULT_INTEGER, FROM(total_bytes)},
+	{"space", RESULT_STRING, .put = put_space, .values = "fine|low|full"},
+	{0},
+};
+#undef S
+static const struct result file_system_result = {"GuestFileSystem", file_system_keys};
+
+#define S struct guest_sample
+static const struct result_key sample_keys[] = {
+	{"os", RESULT_STRING | OR_NULL, FROM(os)},
+	{"kernel", RESULT_STRING | OR_NULL, FROM(kernel)},
+	{"memory_bytes", RESULT_INTEGER | OR_ABSENT, FROM(memory_bytes)},
+	{"memory_available_bytes", RESULT_INTEGER, FROM(memory_available_bytes), WHEN(memory_bytes)},
+	{"file_systems", RESULT_OBJECT | AS_LIST, EACH(file_systems, n_file_systems), .of = &file_system_result},
+	{"console", RESULT_STRING | OR_NULL, FROM(console),
+	 .help = "the last lines of a guest that is not responding; only for operators"},
+	{0},
+};
+#undef S
+const struct result sample_result = {"GuestSample", sample_keys};
 
 static bool unpack_file_system(const struct msgpack_object *map, struct file_system *ret)
 {

@@ -42,8 +42,8 @@ void sample_read_console(const char *bytes, size_t n, struct guest_sample *s);
 /* NULL: there is none. */
 const struct file_system *sample_file_system(const struct guest_sample *s, const char *mount);
 
-/* The keys of vm.inside, into an open map, and back. */
-void sample_pack(const struct guest_sample *s, bool has_console, struct pack *p);
+/* The table of a struct guest_sample, for vm.inside and for the other nodes, and its reverse. */
+extern const struct result sample_result;
 void sample_unpack(const struct msgpack_object *map, struct guest_sample *ret);
 
 #endif

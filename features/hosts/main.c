@@ -6,7 +6,7 @@
  * all checks have passed, the program responds and goes on alone, because formatting can take minutes. One runs at a
  * time, and a file keeps the state of the last change for later listings. */
 #include "features/disks/pool_disk.h"
-#include "features/hosts/block.h"
+#include "features/hosts/api/results.h"
 #include "proto/pool.h"
 
 #include <errno.h>
@@ -66,14 +66,7 @@ static bool respond(struct buf *response)
 
 static void pack_change(const struct change *c, const char *state, const char *error, struct buf *ret)
 {
-	struct pack p = {.out = ret};
-
-	pack_map(&p);
-	pack_kv_str(&p, "pool", c->name);
-	pack_kv_str(&p, "disk", c->id);
-	pack_kv_str(&p, "state", state);
-	pack_kv_str(&p, "error", error);
-	pack_end(&p);
+	result_encode(&disk_change_result, &(struct disk_change_row){c->name, c->id, state, error}, ret);
 }
 
 static int record(const struct change *c, const char *state, const char *error, struct err *e)
@@ -117,44 +110,6 @@ static bool lock(void)
 	    unpack_str(unpack_key(last_change(), "disk"), lost.id, sizeof lost.id))
 		(void)record(&lost, "failed", "it was interrupted; try again", &e);
 	return true;
-}
-
-/* ---- the list ---- */
-
-static const char *or_null(const char *text)
-{
-	return text[0] ? text : NULL;
-}
-
-static void pack_list(struct pack *p)
-{
-	const struct msgpack_object *change = last_change();
-
-	pack_map(p);
-	pack_key(p, "disks");
-	pack_array(p);
-	for (const struct block *b = blocks.v; b < blocks.v + blocks.n; b++) {
-		if (b->is_hidden)
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "id", b->id);
-		pack_kv_str(p, "name", b->name);
-		pack_kv_str(p, "parent", or_null(b->parent));
-		pack_kv_u64(p, "size_bytes", b->bytes);
-		pack_kv_str(p, "model", or_null(b->model));
-		pack_kv_str(p, "serial", or_null(b->serial));
-		pack_kv_str(p, "content", or_null(b->type));
-		pack_kv_str(p, "label", or_null(b->label));
-		pack_kv_str(p, "use", or_null(b->use));
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_key(p, "change");
-	if (change)
-		pack_copy(p, change);
-	else
-		pack_nil(p);
-	pack_end(p);
 }
 
 /* ---- changes ---- */
@@ -208,9 +163,11 @@ static int plan_loss(struct change *c, const struct block *b, struct err *e)
 
 	if (!b->type[0] && !b->parent[0])
 		return 0;
-	if (!c->erases)
-		return err_set(e, PROTO_E_CONFLICT, "%s is not blank (%s); import it if it is a pool, or use --erase",
-			       c->block->name, b->type[0] ? b->type : "partitions");
+	if (!c->erases) {
+		(void)err_set(e, PROTO_E_CONFLICT, "%s is not blank (%s); import it if it is a pool", c->block->name,
+			      b->type[0] ? b->type : "partitions");
+		return err_needs_consent(e, PROTO_E_CONFLICT, "erase", ", or use --erase");
+	}
 	text_fit(other.device, sizeof other.device, b->path);
 	other.type = b->type;
 	if ((strcmp(b->type, "xfs") == 0 || strcmp(b->type, "ext4") == 0) &&
@@ -235,9 +192,10 @@ static int plan_stack(struct change *c, struct err *e)
 	size_t n = stack_list(&blocks, c->block, stack);
 	char text[REASON_BYTES_MAX];
 
-	if (n > 0 && !c->erases)
-		return err_set(e, PROTO_E_CONFLICT, "%s is not blank (part of %s); use --erase", c->block->name,
-			       stack[0]->name);
+	if (n > 0 && !c->erases) {
+		(void)err_set(e, PROTO_E_CONFLICT, "%s is not blank (part of %s)", c->block->name, stack[0]->name);
+		return err_needs_consent(e, PROTO_E_CONFLICT, "erase", "; use --erase");
+	}
 	for (size_t i = 0; i < n; i++) {
 		(void)snprintf(text, sizeof text, "%s%.63s%sis deactivated, and loses its part on %.31s",
 			       stack[i]->serial[0] ? "(" : "", stack[i]->serial, stack[i]->serial[0] ? ") " : "",
@@ -417,7 +375,7 @@ static int serve(const struct msgpack_object *request, struct buf *response, str
 		blocks_find(unpack_key(request, "usb"), &blocks);
 	if (!lists)
 		return change_disk(&c, response, e);
-	pack_list(&(struct pack){.out = response});
+	result_encode(&block_list_result, &(struct block_list_row){&blocks, last_change()}, response);
 	return 0;
 }
 
@@ -441,6 +399,8 @@ int main(void)
 		pack_key(&p, "status");
 		pack_i64(&p, e.code);
 		pack_kv_str(&p, "refusal", e.text);
+		pack_kv_str(&p, "consent", e.keys.remedy.param);
+		pack_kv_u64(&p, "advice_bytes", e.keys.advice_bytes);
 		pack_end(&p);
 	}
 	if (response.len > 0)

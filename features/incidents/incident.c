@@ -2,6 +2,7 @@
  * Assembles an incident from its interruptions, and describes it. */
 #include "features/incidents/incident.h"
 
+#include "proto/result.h"
 #include "store/history/guest_state.h"
 
 #include <stdio.h>
@@ -11,6 +12,9 @@
 #define LINES_MAX      30
 #define PRECISE_ENOUGH (3 * USEC_PER_SEC) /* a smaller uncertainty is not put into words */
 #define TEXT_BYTES     512
+#define CAUSES                                                                                                     \
+	"stop|restart|patch|migration|drain|site-shutdown|no-node|start-failed|exit|unhealthy|reset|evicted|disk|" \
+	"frozen|node-lost|node-power|site-power"
 
 /* The title follows the name of its subject. */
 static const struct wording {
@@ -195,15 +199,24 @@ static const char *describe_end(const struct interruption *i)
 	return i->booted ? "boots; without a health check or an IP address, its response is unknown" : "runs again";
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
+struct moment_row {
+	usec_t time;
+	uint64_t offset_ms;
+	const char *vm, *text;
+};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
+#define S struct moment_row
+static const struct result_key moment_keys[] = {
+	{"time", RESULT_TIME, FROM(time)},
+	{"offset_ms", RESULT_INTEGER, FROM(offset_ms)},
+	{"vm", RESULT_STRING, FROM(vm)},
+	{"text", RESULT_STRING, FROM(text)},
+	{0},
+};
+#undef S
+static const struct result moment_result = {"IncidentMoment", moment_keys};
 
-static void pack_moment(const struct incident *x, const struct moment *m, struct pack *p)
+static void put_moment(const struct incident *x, const struct moment *m, struct result_out *out)
 {
 	const struct interruption *i = &x->parts[m->part];
 	char text[TEXT_BYTES] = "boots";
@@ -212,16 +225,13 @@ static void pack_moment(const struct incident *x, const struct moment *m, struct
 		describe_beginning(i, text);
 	else if (m->what == PLACED)
 		(void)snprintf(text, sizeof text, "%s %s", i->is_failover ? "fails over to" : "starts on", i->to);
-	pack_map(p);
-	pack_time(p, "time", m->time);
-	pack_kv_u64(p, "offset_ms", time_between(x->began, m->time) / USEC_PER_MS);
-	pack_kv_str(p, "vm", x->guests[m->part].vm);
-	pack_kv_str(p, "text", m->what == ENDED ? describe_end(i) : text);
-	pack_end(p);
+	result_put_row(out, &(struct moment_row){m->time, time_between(x->began, m->time) / USEC_PER_MS,
+						 x->guests[m->part].vm, m->what == ENDED ? describe_end(i) : text});
 }
 
-static void pack_timeline(const struct incident *x, struct pack *p)
+static void put_timeline(const void *row, struct result_out *out)
 {
+	const struct incident *x = row;
 	struct moment *all = xcalloc(4 * x->n + 1, sizeof *all);
 	size_t n = 0;
 
@@ -237,84 +247,134 @@ static void pack_timeline(const struct incident *x, struct pack *p)
 			all[n++] = (struct moment){i->ended, at, ENDED};
 	}
 	qsort(all, n, sizeof *all, compare_moments);
-	pack_key(p, "timeline");
-	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		pack_moment(x, &all[i], p);
-	pack_end(p);
+		put_moment(x, &all[i], out);
 	free(all);
 }
 
 /* ---- showing ---- */
 
-static void pack_interruption(const struct interruption *i, const struct guest_record *guest, struct pack *p)
+struct part_row {
+	const struct interruption *i;
+	const struct guest_record *guest;
+	const char *cause, *ended_by;
+	bool is_planned;
+	uint64_t uncertainty_ms, duration_ms;
+};
+
+#define S struct part_row
+static const struct result_key part_keys[] = {
+	{"vm", RESULT_STRING, VIA(guest, vm)},
+	{"uuid", RESULT_STRING, VIA(i, uuid)},
+	{"project", RESULT_STRING, VIA(guest, project)},
+	{"deleted", RESULT_BOOLEAN, VIA(guest, deleted)},
+	{"cause", RESULT_STRING, FROM(cause), .values = CAUSES},
+	{"planned", RESULT_BOOLEAN, FROM(is_planned)},
+	{"detail", RESULT_STRING | OR_NULL, VIA(i, detail)},
+	{"from", RESULT_STRING | OR_NULL, VIA(i, from)},
+	{"to", RESULT_STRING | OR_NULL, VIA(i, to)},
+	{"start", RESULT_TIME, VIA(i, began)},
+	{"uncertainty_ms", RESULT_INTEGER, FROM(uncertainty_ms), .help = "it may have begun this much later"},
+	{"placed", RESULT_TIME | OR_NULL, VIA(i, placed)},
+	{"booted", RESULT_TIME | OR_NULL, VIA(i, booted)},
+	{"end", RESULT_TIME, VIA(i, ended), KNOWN(ended_by)},
+	{"ended_by", RESULT_STRING | OR_NULL, FROM(ended_by), .values = "running|network|check|superseded"},
+	{"duration_ms", RESULT_INTEGER, FROM(duration_ms)},
+	{0},
+};
+#undef S
+static const struct result part_result = {"Interruption", part_keys};
+
+static void put_parts(const void *row, struct result_out *out)
 {
-	pack_map(p);
-	pack_kv_str(p, "vm", guest->vm);
-	pack_kv_str(p, "uuid", i->uuid);
-	pack_kv_str(p, "project", guest->project);
-	pack_kv_bool(p, "deleted", guest->deleted != 0);
-	pack_kv_str(p, "cause", cause_code(i->cause));
-	pack_kv_bool(p, "planned", interruption_is_planned(i));
-	pack_kv_str(p, "detail", i->detail[0] ? i->detail : NULL);
-	pack_kv_str(p, "from", i->from[0] ? i->from : NULL);
-	pack_kv_str(p, "to", i->to[0] ? i->to : NULL);
-	pack_time(p, "start", i->began);
-	pack_kv_u64(p, "uncertainty_ms", i->uncertainty / USEC_PER_MS);
-	pack_time(p, "placed", i->placed);
-	pack_time(p, "booted", i->booted);
-	pack_time(p, "end", i->end == END_OPEN ? 0 : i->ended);
-	pack_kv_str(p, "ended_by", end_codes[i->end]);
-	pack_kv_u64(p, "duration_ms", time_between(i->began, i->ended) / USEC_PER_MS);
-	pack_end(p);
+	const struct incident *x = row;
+
+	for (const struct interruption *i = x->parts; i < x->parts + x->n; i++)
+		result_put_row(out,
+			       &(struct part_row){i, &x->guests[i - x->parts], cause_code(i->cause), end_codes[i->end],
+						  interruption_is_planned(i), i->uncertainty / USEC_PER_MS,
+						  time_between(i->began, i->ended) / USEC_PER_MS});
 }
 
-void incident_pack_note(const struct interruption_note *note, struct pack *p)
+static void put_user(const void *row, struct result_out *out)
 {
-	pack_map(p);
-	pack_kv_str(p, "text", note->text);
-	pack_kv_str(p, "by", note->is_of_window ? NULL : note->author);
-	pack_kv_str(p, "window", note->is_of_window ? note->author : NULL);
-	pack_time(p, "time", note->written);
-	pack_end(p);
+	const struct interruption_note *note = row;
+
+	result_put_text(out, note->is_of_window ? nullptr : note->author);
 }
 
-void incident_pack(const struct incident *incident, bool is_detailed, struct pack *p)
-{
-	const struct incident *x = incident;
+#define S struct interruption_note
+static const struct result_key incident_note_keys[] = {
+	{"text", RESULT_STRING, FROM(text)},
+	{"by", RESULT_STRING | OR_NULL, .put = put_user},
+	{"window", RESULT_STRING, FROM(author), KNOWN(is_of_window), .help = "the maintenance window that wrote it"},
+	{"time", RESULT_TIME | OR_NULL, FROM(written)},
+	{0},
+};
+#undef S
+const struct result incident_note_result = {"IncidentNote", incident_note_keys};
 
-	pack_map(p);
-	pack_kv_u64(p, "id", x->id);
-	pack_kv_str(p, "cause", cause_code(x->cause));
-	pack_kv_bool(p, "planned", x->is_planned);
-	pack_kv_str(p, "severity", x->is_planned ? NULL : incident_is_critical(x) ? "critical" : "warning");
-	pack_kv_bool(p, "can_be_annotated", !cause_is_planned(x->cause));
-	pack_key(p, "note");
-	if (x->has_note)
-		incident_pack_note(&x->note, p);
-	else
-		pack_nil(p);
-	pack_kv_str(p, "title", x->title);
-	pack_kv_str(p, "advice", wordings[x->cause].advice);
-	pack_time(p, "start", x->began);
-	pack_time(p, "end", x->is_open ? 0 : x->ended);
-	pack_kv_u64(p, "duration_ms", time_between(x->began, x->ended) / USEC_PER_MS);
-	pack_key(p, "vms");
-	pack_array(p);
+struct summary_row {
+	const struct incident *x;
+	const struct interruption_note *note;
+	const char *cause, *severity, *advice;
+	bool takes_note;
+	usec_t ended;
+	uint64_t duration_ms;
+};
+
+static void put_vms(const void *row, struct result_out *out)
+{
+	const struct incident *x = ((const struct summary_row *)row)->x;
+
 	for (size_t i = 0; i < x->n; i++)
 		if (is_first_of_vm(x, i))
-			pack_str(p, x->guests[i].vm);
-	pack_end(p);
-	if (is_detailed) {
-		pack_key(p, "interruptions");
-		pack_array(p);
-		for (size_t i = 0; i < x->n; i++)
-			pack_interruption(&x->parts[i], &x->guests[i], p);
-		pack_end(p);
-		pack_timeline(x, p);
-	}
-	pack_end(p);
+			result_put_text(out, x->guests[i].vm);
 }
+
+#define S struct summary_row
+static const struct result_key summary_keys[] = {
+	{"id", RESULT_INTEGER, VIA(x, id)},
+	{"cause", RESULT_STRING, FROM(cause), .values = CAUSES},
+	{"planned", RESULT_BOOLEAN, VIA(x, is_planned)},
+	{"severity", RESULT_STRING | OR_NULL, FROM(severity), .values = "warning|critical"},
+	{"can_be_annotated", RESULT_BOOLEAN, FROM(takes_note)},
+	{"note", RESULT_OBJECT | OR_NULL, BEHIND(note), .of = &incident_note_result},
+	{"title", RESULT_STRING, VIA(x, title)},
+	{"advice", RESULT_STRING | OR_NULL, FROM(advice)},
+	{"start", RESULT_TIME, VIA(x, began)},
+	{"end", RESULT_TIME | OR_NULL, FROM(ended), .help = "null while it lasts"},
+	{"duration_ms", RESULT_INTEGER, FROM(duration_ms)},
+	{"vms", RESULT_STRING | AS_LIST, .put = put_vms},
+	{0},
+};
+#undef S
+static const struct result summary_result = {"IncidentSummary", summary_keys};
+
+static void put_summary(const void *row, struct result_out *out)
+{
+	const struct incident *x = row;
+	const char *severity = x->is_planned ? nullptr : incident_is_critical(x) ? "critical" : "warning";
+
+	result_put_row(out, &(struct summary_row){x, x->has_note ? &x->note : nullptr, cause_code(x->cause), severity,
+						  wordings[x->cause].advice, !cause_is_planned(x->cause),
+						  x->is_open ? 0 : x->ended,
+						  time_between(x->began, x->ended) / USEC_PER_MS});
+}
+
+static const struct result_key incident_keys[] = {{"", RESULT_KEYS, .put = put_summary, .of = &summary_result}, {0}};
+const struct result incident_result = {"Incident", incident_keys};
+
+static const struct result_key details_keys[] = {
+	{"", RESULT_KEYS, .of = &incident_result},
+	{"interruptions", RESULT_OBJECT | AS_LIST, .put = put_parts, .of = &part_result},
+	{"timeline", RESULT_OBJECT | AS_LIST, .put = put_timeline, .of = &moment_result},
+	{0},
+};
+static const struct result details_result = {"IncidentDetails", details_keys};
+
+static const struct result_key report_keys[] = {{"incident", RESULT_OBJECT, .of = &details_result}, {0}};
+const struct result incident_report_result = {"IncidentReport", report_keys};
 
 static void print_part(const struct interruption *i, const char *vm, struct buf *ret)
 {

@@ -29,9 +29,11 @@ bool incident_is_critical(const struct incident *incident);
 /* Append the names of the first @max VMs, and the number of the others. */
 void incident_print_vms(const struct incident *incident, size_t max, struct buf *ret);
 
-/* One map. The details are the interruptions and the timeline. */
-void incident_pack(const struct incident *incident, bool is_detailed, struct pack *p);
-void incident_pack_note(const struct interruption_note *note, struct pack *p);
+/* The row of the first is a struct incident, and that of the second a struct interruption_note. */
+extern const struct result incident_result, incident_note_result;
+/* Of incident.show, also for a struct incident. It adds the interruptions and the timeline. */
+extern const struct result incident_report_result;
+
 /* The lines of a notification, with times in UTC. */
 void incident_print(const struct incident *incident, struct buf *ret);
 

@@ -13,17 +13,21 @@ struct export {
 	struct buf result;
 };
 
-static void pack_text(const struct view *v, struct pack *p)
+static void put_text(const void *view, struct result_out *out)
 {
 	struct buf text = {0};
 
-	view_write_text(v, &text);
+	view_write_text(view, &text);
 	buf_append(&text, "", 1);
-	pack_map(p);
-	pack_kv_str(p, "text", (const char *)text.data);
-	pack_end(p);
+	result_put_text(out, (const char *)text.data);
 	buf_free(&text);
 }
+
+static const struct result_key metrics_text_keys[] = {
+	{"text", RESULT_STRING, .put = put_text, .help = "in the Prometheus text format"},
+	{0},
+};
+const struct result metrics_text_result = {"MetricsText", metrics_text_keys};
 
 static void export_begin(struct task *t)
 {
@@ -44,7 +48,7 @@ static void export_run(struct task *t)
 	if (x->lists)
 		view_pack_top(&x->view, x->lists, &(struct pack){.out = &x->result});
 	else
-		pack_text(&x->view, &(struct pack){.out = &x->result});
+		result_encode(&metrics_text_result, &x->view, &x->result);
 	view_free(&x->view);
 }
 

@@ -45,21 +45,6 @@ static const char *read_value(const char *path, const char *label, char ret[TEXT
 	return n > 0 ? ret : NULL;
 }
 
-static void pack_machine(struct pack *p)
-{
-	struct utsname system = {0};
-	char text[TEXT_BYTES];
-
-	(void)uname(&system);
-	pack_kv_str(p, "vendor", read_value("/sys/class/dmi/id/sys_vendor", "", text));
-	pack_kv_str(p, "product", read_value("/sys/class/dmi/id/product_name", "", text));
-	pack_kv_str(p, "cpu_model", read_value("/proc/cpuinfo", "model name", text));
-	pack_kv_u64(p, "cpus", (uint64_t)sysconf(_SC_NPROCESSORS_ONLN));
-	pack_kv_str(p, "system", read_value("/etc/os-release", "PRETTY_NAME", text));
-	pack_kv_str(p, "kernel", system.release);
-	pack_kv_u64(p, "uptime_sec", clock_boottime() / USEC_PER_SEC);
-}
-
 /* ---- interfaces ---- */
 
 static const char *read_attribute(const struct lan_interface *i, const char *name, char ret[TEXT_BYTES])
@@ -70,79 +55,96 @@ static const char *read_attribute(const struct lan_interface *i, const char *nam
 	return read_value(path, "", ret);
 }
 
-static void pack_text(struct pack *p, const char *key, const char *text)
-{
-	pack_kv_str(p, key, text[0] ? text : NULL);
-}
-
-static void pack_number(struct pack *p, const char *key, long value)
-{
-	pack_key(p, key);
-	if (value > 0)
-		pack_u64(p, (uint64_t)value);
-	else
-		pack_nil(p);
-}
-
 /* A bridge claims the speed of its fastest port, which may be a guest's. */
-static long speed_of(const struct lan_interface *i)
+static void put_speed(const void *row, struct result_out *out)
 {
+	const struct lan_interface *i = row;
 	char text[TEXT_BYTES];
+	long speed = strcmp(i->type, "bridge") != 0 && read_attribute(i, "speed", text) ? strtol(text, NULL, 10) : 0;
 
-	return strcmp(i->type, "bridge") != 0 && read_attribute(i, "speed", text) ? strtol(text, NULL, 10) : 0;
+	if (speed > 0)
+		result_put_u64(out, (uint64_t)speed);
 }
 
-static void pack_interface(const struct lan_interface *i, struct pack *p)
+static void put_state(const void *row, struct result_out *out)
+{
+	const struct lan_interface *i = row;
+
+	result_put_text(out, !i->is_up ? "down" : i->has_carrier ? "up" : "no-carrier");
+}
+
+static void put_bond_mode(const void *row, struct result_out *out)
 {
 	char mode[TEXT_BYTES];
 
-	pack_map(p);
-	pack_kv_str(p, "name", i->name);
-	pack_kv_str(p, "type", i->type);
-	pack_kv_str(p, "state", !i->is_up ? "down" : i->has_carrier ? "up" : "no-carrier");
-	pack_text(p, "mac", i->mac);
-	pack_kv_u64(p, "mtu", i->mtu);
-	pack_number(p, "speed_mbit", speed_of(i));
-	pack_key(p, "addresses");
-	pack_array(p);
-	for (size_t k = 0; k < i->n_addresses; k++)
-		pack_str(p, i->addresses[k]);
-	pack_end(p);
-	pack_text(p, "member_of", i->member_of);
-	pack_text(p, "parent", i->parent);
-	pack_number(p, "vlan", i->vlan);
-	if (read_attribute(i, "bonding/mode", mode))
+	if (read_attribute(row, "bonding/mode", mode))
 		mode[strcspn(mode, " ")] = '\0'; /* its number follows */
-	pack_text(p, "bond_mode", mode);
-	pack_end(p);
+	result_put_text(out, mode);
 }
 
-static int pack_interfaces(struct pack *p, struct err *e)
-{
-	struct buf all = {0};
-	int rc = lan_list_interfaces(&all, e);
-
-	pack_key(p, "interfaces");
-	pack_array(p);
-	for (size_t i = 0; i < all.len / sizeof(struct lan_interface) && i < INTERFACES_MAX; i++)
-		pack_interface((const struct lan_interface *)(void *)all.data + i, p);
-	pack_end(p);
-	buf_free(&all);
-	return rc;
-}
+#define S struct lan_interface
+static const struct result_key interface_keys[] = {
+	{"name", RESULT_STRING, FROM(name), COLUMN(1, "INTERFACE")},
+	{"type", RESULT_STRING, FROM(type), COLUMN(2, "TYPE", COLUMN_OWN)},
+	{"state", RESULT_STRING, .put = put_state, .values = "up|down|no-carrier", COLUMN(3, "STATE")},
+	{"mac", RESULT_STRING | OR_NULL, FROM(mac), COLUMN(7, "MAC")},
+	{"mtu", RESULT_INTEGER, FROM(mtu), COLUMN(5, "MTU")},
+	{"speed_mbit", RESULT_INTEGER | OR_NULL, .put = put_speed, COLUMN(4, "MBIT/S")},
+	{"addresses", RESULT_STRING | AS_LIST, EACH(addresses, n_addresses), COLUMN(8, "ADDRESSES")},
+	{"member_of", RESULT_STRING | OR_NULL, FROM(member_of), .help = "a bond or a bridge", COLUMN(6, "MEMBER OF")},
+	{"parent", RESULT_STRING | OR_NULL, FROM(parent), .help = "of a VLAN"},
+	{"vlan", RESULT_INTEGER | OR_NULL, FROM(vlan)},
+	{"bond_mode", RESULT_STRING | OR_NULL, .put = put_bond_mode},
+	{0},
+};
+#undef S
+static const struct result interface_result = {"HostInterface", interface_keys};
 
 /* ---- the request ---- */
+
+struct machine {
+	char vendor[TEXT_BYTES], product[TEXT_BYTES], cpu_model[TEXT_BYTES], system[TEXT_BYTES];
+	struct utsname kernel;
+	uint64_t cpus, uptime_sec;
+	const struct lan_interface *interfaces;
+	size_t n_interfaces;
+};
+
+#define S struct machine
+static const struct result_key node_hardware_keys[] = {
+	{"vendor", RESULT_STRING | OR_NULL, FROM(vendor)},
+	{"product", RESULT_STRING | OR_NULL, FROM(product)},
+	{"cpu_model", RESULT_STRING | OR_NULL, FROM(cpu_model)},
+	{"cpus", RESULT_INTEGER, FROM(cpus)},
+	{"system", RESULT_STRING | OR_NULL, FROM(system)},
+	{"kernel", RESULT_STRING, FROM(kernel.release)},
+	{"uptime_sec", RESULT_INTEGER, FROM(uptime_sec)},
+	{"interfaces", RESULT_OBJECT | AS_LIST, EACH_BEHIND(interfaces, n_interfaces), .of = &interface_result},
+	{0},
+};
+#undef S
+const struct result node_hardware_result = {"NodeHardware", node_hardware_keys};
 
 static void read_run(struct task *t)
 {
 	struct reading *r = CONTAINER_OF(t, struct reading, task);
-	struct pack p = {.out = &r->result};
+	struct machine m = {.cpus = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN),
+			    .uptime_sec = clock_boottime() / USEC_PER_SEC};
+	struct buf all = {0};
 
-	pack_map(&p);
-	pack_machine(&p);
-	if (pack_interfaces(&p, &r->error) < 0)
+	(void)uname(&m.kernel);
+	(void)read_value("/sys/class/dmi/id/sys_vendor", "", m.vendor);
+	(void)read_value("/sys/class/dmi/id/product_name", "", m.product);
+	(void)read_value("/proc/cpuinfo", "model name", m.cpu_model);
+	(void)read_value("/etc/os-release", "PRETTY_NAME", m.system);
+	if (lan_list_interfaces(&all, &r->error) < 0)
 		r->error.code = PROTO_E_CONFLICT;
-	pack_end(&p);
+	m.interfaces = (const void *)all.data;
+	m.n_interfaces = all.len / sizeof *m.interfaces;
+	if (m.n_interfaces > INTERFACES_MAX)
+		m.n_interfaces = INTERFACES_MAX;
+	result_encode(&node_hardware_result, &m, &r->result);
+	buf_free(&all);
 }
 
 static void read_done(struct task *t)

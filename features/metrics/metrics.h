@@ -72,6 +72,9 @@ struct metrics_filter {
 	bool (*shows_alert)(struct request *r, const char *code, const char *object, const char *key);
 };
 
+extern const struct result metrics_text_result, metrics_top_result, metrics_history_result, node_hardware_result,
+	failover_list_result;
+
 void metrics_export(struct metrics *m, struct request *r, const struct metrics_filter *filter);
 enum { TOP_VMS = 1, TOP_NODES = 2, TOP_VOLUMES = 4 };
 void metrics_top(struct metrics *m, struct request *r, const struct metrics_filter *filter, unsigned lists);

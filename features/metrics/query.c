@@ -60,28 +60,60 @@ static void query_free(struct query *q)
 	free(q);
 }
 
-static void pack_values(const struct query *q, const char *key, size_t part, size_t i, struct pack *p)
+struct series_row {
+	const struct series *series;
+	const char *node;
+	const struct history_point *values, *peaks; /* the latter may be NULL */
+	size_t n, index;                            /* of the points, and of the series in each */
+};
+
+static void put_values(const void *row, struct result_out *out)
 {
-	pack_key(p, key);
-	pack_array(p);
-	for (size_t k = 0; k < q->range.points; k++)
-		series_pack_value(p, points_of(q, part)[k].values[i]);
-	pack_end(p);
+	const struct series_row *r = row;
+
+	for (size_t k = 0; k < r->n; k++)
+		result_put_double(out, r->values[k].values[r->index]);
 }
+
+static void put_peaks(const void *row, struct result_out *out)
+{
+	const struct series_row *r = row;
+
+	put_values(&(struct series_row){.values = r->peaks, .n = r->n, .index = r->index}, out);
+}
+
+#define S struct series_row
+static const struct result_key series_keys[] = {
+	{"name", RESULT_STRING, VIA(series, name)},
+	{"unit", RESULT_STRING, VIA(series, unit), .values = "ratio|bytes|bytes_per_second|seconds|count"},
+	{"node", RESULT_STRING | OR_ABSENT, FROM(node),
+	 .help = "of a `replica_wait`: the one that the volume waited for"},
+	{"values", SERIES_VALUES, .put = put_values, .help = "the average of each step; at most 1440"},
+	{"peaks", SERIES_VALUES, .put = put_peaks, WHEN(peaks),
+	 .help = "beyond 24 hours: the highest minute of each step"},
+	{0},
+};
+#undef S
+static const struct result series_result = {"HistorySeries", series_keys};
+
+#define S struct history_range
+static const struct result_key metrics_history_keys[] = {
+	{"start", RESULT_INTEGER, FROM(start_sec), .help = "in Unix time"},
+	{"step_sec", RESULT_INTEGER, FROM(step_sec)},
+	{"series", RESULT_OBJECT | AS_STREAM, .of = &series_result},
+	{0},
+};
+#undef S
+const struct result metrics_history_result = {"MetricsHistory", metrics_history_keys};
 
 /* @node may be NULL. */
 static void pack_series(const struct query *q, size_t part, size_t i, const struct series *series, const char *node,
 			struct pack *p)
 {
-	pack_map(p);
-	pack_kv_str(p, "name", series->name);
-	pack_kv_str(p, "unit", series->unit);
-	if (node)
-		pack_kv_str(p, "node", node);
-	pack_values(q, "values", part, i, p);
-	if (q->n_parts > q->n_records)
-		pack_values(q, "peaks", q->n_records + part, i, p);
-	pack_end(p);
+	const struct history_point *peaks = q->n_parts > q->n_records ? points_of(q, q->n_records + part) : nullptr;
+
+	result_pack(p, &series_result,
+		    &(struct series_row){series, node, points_of(q, part), peaks, q->range.points, i});
 }
 
 static bool has_values(const struct query *q, size_t part, size_t i)
@@ -110,6 +142,7 @@ static void answer(struct metrics *m, struct query *q)
 {
 	struct buf result = {0};
 	struct pack p = {.out = &result};
+	unsigned position = 0;
 
 	if (q->then && !m->is_closed) {
 		q->then(m, q->request, &q->range, q->points);
@@ -118,15 +151,10 @@ static void answer(struct metrics *m, struct query *q)
 	}
 	for (size_t part = 0; q->uuid[0] && !m->is_closed && part < q->n_parts; part += q->n_records)
 		recorded_fill_up(m, q->uuid, &q->range, points_of(q, part));
-	pack_map(&p);
-	pack_kv_u64(&p, "start", q->range.start_sec);
-	pack_kv_u64(&p, "step_sec", q->range.step_sec);
-	pack_key(&p, "series");
-	pack_array(&p);
+	(void)result_pack_until(&p, &metrics_history_result, &q->range, &position);
 	for (size_t part = 0; part < q->n_records; part++)
 		pack_record(m, q, part, &p);
-	pack_end(&p);
-	pack_end(&p);
+	(void)result_pack_until(&p, &metrics_history_result, &q->range, &position);
 	m->config.answer(q->request, m->is_closed ? PROTO_E_UNREACHABLE : 0, "", &result);
 	buf_free(&result);
 	query_free(q);

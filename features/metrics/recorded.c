@@ -66,37 +66,63 @@ void failovers_add_to_view(const struct metrics *m, struct view *v)
 	free(all);
 }
 
+struct phase_row {
+	const char *name;
+	usec_t duration;
+	uint64_t start_ms, duration_ms;
+};
+
+#define S struct phase_row
+static const struct result_key phase_keys[] = {
+	{"name", RESULT_STRING, FROM(name), .values = "lease-expiry|takeover|start|boot"},
+	{"start_ms", RESULT_INTEGER, FROM(start_ms)},
+	{"duration_ms", RESULT_INTEGER, FROM(duration_ms), KNOWN(duration)},
+	{0},
+};
+#undef S
+static const struct result phase_result = {"FailoverPhase", phase_keys};
+
+struct failover_row {
+	const struct failover *f;
+	usec_t began;
+	struct phase_row phases[4];
+	size_t n;
+};
+
+#define S struct failover_row
+static const struct result_key failover_keys[] = {
+	{"vm", RESULT_STRING, VIA(f, vm)},
+	{"from", RESULT_STRING | OR_NULL, VIA(f, from)},
+	{"to", RESULT_STRING, VIA(f, to)},
+	{"time", RESULT_TIME, FROM(began)},
+	{"phases", RESULT_OBJECT | AS_LIST, EACH(phases, n), .of = &phase_result},
+	{0},
+};
+#undef S
+static const struct result failover_result = {"Failover", failover_keys};
+
+static const struct result_key failover_list_keys[] = {
+	{"failovers", RESULT_OBJECT | AS_STREAM, .of = &failover_result, .help = "newest first"},
+	{0},
+};
+const struct result failover_list_result = {"FailoverList", failover_list_keys};
+
 static void pack_failover(const struct failover *f, struct pack *p)
 {
-	static const char *const names[] = {"lease-expiry", "takeover", "start", "boot"};
-	const usec_t durations[] = {f->lease_us, f->takeover_us, f->start_us, f->boot_us};
-	uint64_t start_ms = 0;
-	char began[32];
+	struct failover_row row = {f, time_between(f->lease_us, f->wall),
+				   .phases = {{"lease-expiry", f->lease_us},
+					      {"takeover", f->takeover_us},
+					      {"start", f->start_us},
+					      {"boot", f->boot_us}}};
 
-	clock_format(f->wall > f->lease_us ? f->wall - f->lease_us : 0, began, sizeof began);
-	pack_map(p);
-	pack_kv_str(p, "vm", f->vm);
-	pack_kv_str(p, "from", f->from[0] ? f->from : NULL);
-	pack_kv_str(p, "to", f->to);
-	pack_kv_str(p, "time", began);
-	pack_key(p, "phases");
-	pack_array(p);
-	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-		uint64_t ms = (durations[i] + USEC_PER_MS / 2) / USEC_PER_MS;
+	for (uint64_t start_ms = 0; row.n < ARRAY_LEN(row.phases); row.n++) {
+		struct phase_row *next = &row.phases[row.n];
 
-		pack_map(p);
-		pack_kv_str(p, "name", names[i]);
-		pack_kv_u64(p, "start_ms", start_ms);
-		pack_key(p, "duration_ms");
-		if (durations[i])
-			pack_u64(p, ms);
-		else
-			pack_nil(p);
-		pack_end(p);
-		start_ms += ms;
+		next->start_ms = start_ms;
+		next->duration_ms = (next->duration + USEC_PER_MS / 2) / USEC_PER_MS;
+		start_ms += next->duration_ms;
 	}
-	pack_end(p);
-	pack_end(p);
+	result_pack(p, &failover_result, &row);
 }
 
 /* An earlier VM with the same name may have belonged to another project. */
@@ -113,15 +139,13 @@ void metrics_pack_failovers(const struct metrics *m, const char *vm, struct requ
 {
 	struct failover *all;
 	size_t n = list_failovers(m, &all);
+	unsigned position = 0;
 
-	pack_map(out);
-	pack_key(out, "failovers");
-	pack_array(out);
+	(void)result_pack_until(out, &failover_list_result, nullptr, &position);
 	for (size_t i = n; i-- > 0;)
 		if ((!vm[0] || strcmp(all[i].vm, vm) == 0) && (!filter || is_shown(m, &all[i], r, filter)))
 			pack_failover(&all[i], out);
-	pack_end(out);
-	pack_end(out);
+	(void)result_pack_until(out, &failover_list_result, nullptr, &position);
 	free(all);
 }
 

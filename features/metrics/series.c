@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define THROUGHPUT   "bytes_per_second"
-#define VOLUME_RATES 3 /* its first series */
+#define THROUGHPUT "bytes_per_second"
+#define PER_SECOND .help = "in bytes per second"
+#define SHARE      .help = "from 0 to 1"
 
 /* The order is part of the file format. */
 static const struct series vm_series[HISTORY_VALUES + 1] = {{"cpu", "ratio"},
@@ -38,20 +39,15 @@ const struct series *series_of_kind(const char *kind)
 	return strcmp(kind, "volume") == 0 ? volume_series : NULL;
 }
 
-void series_pack_value(struct pack *p, double value)
+double series_round(double value)
 {
 	double scale = 1;
 
-	if (!(value >= 0 && value < 0x1p63)) {
-		pack_nil(p);
-		return;
-	}
+	if (!(value >= 0 && value < 0x1p63))
+		return NAN;
 	while (value > 0 && value * scale < 1000 && scale < 1e9)
 		scale *= 10;
-	if (scale == 1)
-		pack_u64(p, (uint64_t)(value + 0.5));
-	else
-		pack_double(p, (double)(uint64_t)(value * scale + 0.5) / scale);
+	return (double)(uint64_t)(value * scale + 0.5) / scale;
 }
 
 static float rate_of(uint32_t measured, uint64_t rate)
@@ -194,97 +190,133 @@ void view_add_points(const struct view *v, struct history_table *t)
 
 /* ---- metrics.top ---- */
 
-static void pack_field(struct pack *p, const char *key, double value)
+struct latency_row {
+	double seconds;
+	const char *node;
+};
+
+#define S struct latency_row
+static const struct result_key latency_keys[] = {
+	{"disk_latency", SERIES_VALUE, FROM(seconds), .help = "in seconds"},
+	{"waits_for", RESULT_STRING | OR_NULL, FROM(node), .help = "the node of the slowest replica"},
+	{0},
+};
+#undef S
+static const struct result latency_result = {"DiskLatency", latency_keys};
+
+struct vm_row {
+	const char *name, *node;
+	struct report_vm report;
+	struct history_point point, waits;
+	struct latency_row latency;
+};
+
+#define S struct vm_row
+static const struct result_key vm_load_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"node", RESULT_STRING, FROM(node)},
+	{"cpu", SERIES_VALUE, FROM(point.values[SERIES_CPU]), SHARE},
+	{"memory_bytes", RESULT_INTEGER, FROM(report.memory_bytes), KNOWN(report.measured)},
+	{"disk_read", SERIES_VALUE, FROM(point.values[SERIES_FIRST_RATE]), PER_SECOND},
+	{"disk_write", SERIES_VALUE, FROM(point.values[SERIES_FIRST_RATE + 1]), PER_SECOND},
+	{"net_receive", SERIES_VALUE, FROM(point.values[SERIES_NET_RECEIVE]), PER_SECOND},
+	{"net_transmit", SERIES_VALUE, FROM(point.values[SERIES_NET_TRANSMIT]), PER_SECOND},
+	{"cpu_wait", SERIES_VALUE, FROM(waits.values[0]), SHARE},
+	{"cpu_throttled", SERIES_VALUE, FROM(waits.values[1]), SHARE},
+	{"disk_wait", SERIES_VALUE, FROM(waits.values[2]), SHARE},
+	{"disk_throttled", SERIES_VALUE, FROM(waits.values[3]), SHARE},
+	{"", RESULT_KEYS, FROM(latency), .of = &latency_result},
+	{"guest_memory_bytes", RESULT_INTEGER | OR_ABSENT, FROM(report.guest_memory_bytes),
+	 .help = "in use, according to its balloon"},
+	{"spoofed_frames", RESULT_INTEGER, FROM(report.spoofed), WHEN(report.counts_spoofed)},
+	{"dropped_inbound", RESULT_INTEGER, FROM(report.drops[1]), WHEN(report.has_firewall)},
+	{"dropped_outbound", RESULT_INTEGER, FROM(report.drops[0]), WHEN(report.has_firewall)},
+	{0},
+};
+#undef S
+static const struct result vm_load_result = {"VmLoad", vm_load_keys};
+
+static void put_node_cpu(const void *row, struct result_out *out)
 {
-	pack_key(p, key);
-	series_pack_value(p, value);
+	const struct report *r = &((const struct view_node *)row)->report;
+
+	result_put_double(out, cpu_ratio(r->measured, r->cpu_rate, r->cpus));
 }
+
+#define S struct view_node
+static const struct result_key node_load_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"cpu", SERIES_VALUE, .put = put_node_cpu, SHARE},
+	{"memory_used_bytes", RESULT_INTEGER, FROM(report.memory_used_bytes), KNOWN(report.measured)},
+	{"memory_bytes", RESULT_INTEGER, FROM(report.memory_bytes), KNOWN(report.measured)},
+	{0},
+};
+#undef S
+static const struct result node_load_result = {"NodeLoad", node_load_keys};
+
+struct volume_row {
+	const char *name;
+	struct report_volume report;
+	struct history_point point;
+	struct latency_row latency;
+};
+
+#define S struct volume_row
+static const struct result_key volume_load_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"allocated_bytes", RESULT_INTEGER, FROM(report.allocated_bytes), KNOWN(report.has_allocated)},
+	{"disk_read", SERIES_VALUE, FROM(point.values[0]), PER_SECOND},
+	{"disk_write", SERIES_VALUE, FROM(point.values[1]), PER_SECOND},
+	{"iops", SERIES_VALUE, FROM(point.values[2])},
+	{"", RESULT_KEYS, FROM(latency), .of = &latency_result},
+	{0},
+};
+#undef S
+static const struct result volume_load_result = {"VolumeLoad", volume_load_keys};
+
+struct top_row {
+	bool has_volumes;
+};
+
+#define S struct top_row
+static const struct result_key metrics_top_keys[] = {
+	{"vms", RESULT_OBJECT | AS_STREAM, .of = &vm_load_result, .help = "empty for another `kind`"},
+	{"nodes", RESULT_OBJECT | AS_STREAM, .of = &node_load_result, .help = "empty for another `kind`"},
+	{"volumes", RESULT_OBJECT | AS_STREAM, .of = &volume_load_result, WHEN(has_volumes),
+	 .help = "for the `kind` volume"},
+	{0},
+};
+#undef S
+const struct result metrics_top_result = {"MetricsTop", metrics_top_keys};
 
 /* @disk may be NULL. */
-static void pack_latency(const struct view *v, const struct report_volume *disk, struct pack *p)
+static struct latency_row describe_latency(const struct view *v, const struct report_volume *disk)
 {
-	const char *node = view_node_by_id(v, disk ? waits_slowest_replica(disk) : 0)->name;
-
-	pack_field(p, "disk_latency", disk ? waits_latency(disk) : NAN);
-	pack_key(p, "waits_for");
-	if (node[0])
-		pack_str(p, node);
-	else
-		pack_nil(p);
-}
-
-static void pack_vm(const struct view *v, const struct view_vm *vm, struct pack *p)
-{
-	struct history_point point = vm_point(vm), waits = vm_waits(vm);
-
-	pack_map(p);
-	pack_kv_str(p, "name", vm->name);
-	pack_kv_str(p, "node", view_node_by_id(v, vm->owner)->name);
-	pack_field(p, "cpu", point.values[SERIES_CPU]);
-	pack_field(p, "memory_bytes", vm->report.measured ? (double)vm->report.memory_bytes : NAN);
-	for (size_t i = SERIES_FIRST_RATE; i <= SERIES_NET_TRANSMIT; i++)
-		pack_field(p, vm_series[i].name, point.values[i]);
-	for (size_t i = 0; vm_wait_series[i].name; i++)
-		pack_field(p, vm_wait_series[i].name, waits.values[i]);
-	pack_latency(v, vm->disk, p);
-	if (vm->report.guest_memory_bytes)
-		pack_kv_u64(p, "guest_memory_bytes", vm->report.guest_memory_bytes);
-	if (vm->report.counts_spoofed)
-		pack_kv_u64(p, "spoofed_frames", vm->report.spoofed);
-	if (vm->report.has_firewall) {
-		pack_kv_u64(p, "dropped_inbound", vm->report.drops[true]);
-		pack_kv_u64(p, "dropped_outbound", vm->report.drops[false]);
-	}
-	pack_end(p);
-}
-
-static void pack_node(const struct view_node *node, struct pack *p)
-{
-	const struct report *r = &node->report;
-
-	pack_map(p);
-	pack_kv_str(p, "name", node->name);
-	pack_field(p, "cpu", cpu_ratio(r->measured, r->cpu_rate, r->cpus));
-	pack_field(p, "memory_used_bytes", r->measured ? (double)r->memory_used_bytes : NAN);
-	pack_field(p, "memory_bytes", r->measured ? (double)r->memory_bytes : NAN);
-	pack_end(p);
-}
-
-static void pack_volume(const struct view *v, const struct view_volume *volume, struct pack *p)
-{
-	struct history_point point = volume_point(v, volume);
-
-	pack_map(p);
-	pack_kv_str(p, "name", volume->name);
-	pack_field(p, "allocated_bytes", volume->report.has_allocated ? (double)volume->report.allocated_bytes : NAN);
-	for (size_t i = 0; i < VOLUME_RATES; i++)
-		pack_field(p, volume_series[i].name, point.values[i]);
-	pack_latency(v, &volume->report, p);
-	pack_end(p);
+	return (struct latency_row){disk ? waits_latency(disk) : NAN,
+				    view_node_by_id(v, disk ? waits_slowest_replica(disk) : 0)->name};
 }
 
 void view_pack_top(const struct view *v, unsigned lists, struct pack *p)
 {
-	pack_map(p);
-	pack_key(p, "vms");
-	pack_array(p);
-	for (size_t i = 0; i < v->n_vms; i++)
-		if (lists & TOP_VMS && v->vms[i].owner)
-			pack_vm(v, &v->vms[i], p);
-	pack_end(p);
-	pack_key(p, "nodes");
-	pack_array(p);
+	const struct top_row top = {lists & TOP_VOLUMES};
+	unsigned position = 0;
+
+	(void)result_pack_until(p, &metrics_top_result, &top, &position);
+	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++)
+		if (lists & TOP_VMS && vm->owner)
+			result_pack(p, &vm_load_result,
+				    &(struct vm_row){vm->name, view_node_by_id(v, vm->owner)->name, vm->report,
+						     vm_point(vm), vm_waits(vm), describe_latency(v, vm->disk)});
+	(void)result_pack_until(p, &metrics_top_result, &top, &position);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
 		if (lists & TOP_NODES && v->nodes[id].name[0] && !v->is_narrow)
-			pack_node(&v->nodes[id], p);
-	pack_end(p);
-	if (lists & TOP_VOLUMES) {
-		pack_key(p, "volumes");
-		pack_array(p);
-		for (size_t i = 0; i < v->n_volumes; i++)
-			if (!v->volumes[i].is_deleted)
-				pack_volume(v, &v->volumes[i], p);
-		pack_end(p);
-	}
-	pack_end(p);
+			result_pack(p, &node_load_result, &v->nodes[id]);
+	if (result_pack_until(p, &metrics_top_result, &top, &position))
+		return;
+	for (const struct view_volume *x = v->volumes; x < v->volumes + v->n_volumes; x++)
+		if (!x->is_deleted)
+			result_pack(p, &volume_load_result,
+				    &(struct volume_row){x->name, x->report, volume_point(v, x),
+							 describe_latency(v, &x->report)});
+	(void)result_pack_until(p, &metrics_top_result, &top, &position);
 }

@@ -147,8 +147,11 @@ const struct series *series_of_kind(const char *kind);
 extern const struct series guest_series[];
 /* Its record of waits. Those of a volume have a value for each node ID, from 1. */
 extern const struct series vm_wait_series[];
-/* [any] Pack a value with four significant digits, or nil for NaN. */
-void series_pack_value(struct pack *p, double value);
+/* [any] Round @value to four significant digits, but keep all of a larger integer. NaN: it is out of range. */
+double series_round(double value);
+/* In the table of a result: the type of such a value, and of a list of them. */
+#define SERIES_VALUE  RESULT_NUMBER | OR_UNKNOWN, .rounded_by = series_round
+#define SERIES_VALUES AS_LIST | SERIES_VALUE
 /* [worker] Add the current value of every series to @t. */
 void view_add_points(const struct view *v, struct history_table *t);
 /* [worker] Pack the result of metrics.top, with the lists in @lists. */

@@ -2,6 +2,7 @@
  * Renders a notification as plain text and as JSON. */
 #include "features/notification/notification.h"
 #include "features/notification/kinds/notification.h"
+#include "proto/result.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -343,7 +344,7 @@ void notice_pack(const struct notice *n, const struct notification_spec *to, str
 	pack_alerts(p, "resolved", &n->resolved);
 	if (n->incident) {
 		pack_key(p, "incident");
-		incident_pack(&n->incident->first, false, p);
+		result_pack(p, &incident_result, &n->incident->first);
 		pack_kv_u64(p, "further_count", n->incident->n_further);
 	}
 	pack_key(p, "labels");

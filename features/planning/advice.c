@@ -16,6 +16,7 @@ struct advice {
 	struct store_image *images; /* of those projects, to which no object refers */
 	size_t n_images;
 	struct buf origins; /* the names of the images from which volumes were made */
+	size_t n_unjudged;
 };
 
 static void advice_begin(struct study *s)
@@ -40,17 +41,30 @@ static void advice_begin(struct study *s)
 	}
 }
 
-static void pack_finding(struct pack *p, const char *kind, const char *name, const char *finding, const char *reason,
-			 const char *command)
-{
-	pack_map(p);
-	pack_kv_str(p, "kind", kind);
-	pack_kv_str(p, "name", name);
-	pack_kv_str(p, "finding", finding);
-	pack_kv_str(p, "reason", reason);
-	pack_kv_str(p, "command", command);
-	pack_end(p);
-}
+struct finding {
+	const char *kind, *name, *finding, *reason, *command;
+};
+
+#define S struct finding
+static const struct result_key finding_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind), .values = "vm|volume|image", COLUMN(1, "KIND")},
+	{"name", RESULT_STRING, FROM(name), COLUMN(2, "NAME")},
+	{"finding", RESULT_STRING, FROM(finding), .values = "idle|oversized|starved|unused", COLUMN(3, "FINDING")},
+	{"reason", RESULT_STRING, FROM(reason), COLUMN(4, "REASON")},
+	{"command", RESULT_STRING, FROM(command), COLUMN(5, "COMMAND")},
+	{0},
+};
+#undef S
+static const struct result finding_result = {"Advice", finding_keys};
+
+#define S struct advice
+static const struct result_key advice_list_keys[] = {
+	{"advice", RESULT_OBJECT | AS_STREAM, .of = &finding_result},
+	{"vms_with_short_history", RESULT_INTEGER, FROM(n_unjudged)},
+	{0},
+};
+#undef S
+const struct result advice_list_result = {"AdviceList", advice_list_keys};
 
 /* False: its history is too short. */
 static bool advise_vm(struct study *s, const struct view_vm *vm)
@@ -71,7 +85,8 @@ static bool advise_vm(struct study *s, const struct view_vm *vm)
 	if (advice.size.memory_bytes != vm->memory_bytes)
 		buf_printf(&command, " memory=%" PRIu64 "MiB", advice.size.memory_bytes >> 20);
 	buf_append(&command, "", 1);
-	pack_finding(&s->out, "vm", vm->name, findings[advice.verdict], advice.reason, (char *)command.data);
+	result_pack(&s->out, &finding_result,
+		    &(struct finding){"vm", vm->name, findings[advice.verdict], advice.reason, (char *)command.data});
 	buf_free(&command);
 	return true;
 }
@@ -84,7 +99,7 @@ static void pack_unused(struct pack *p, const char *kind, const char *name, uint
 	size_format(bytes, size, sizeof size);
 	(void)snprintf(reason, sizeof reason, "%s, %s", size, why);
 	(void)snprintf(command, sizeof command, "kedge %s %s %s", kind, verb, name);
-	pack_finding(p, kind, name, "unused", reason, command);
+	result_pack(p, &finding_result, &(struct finding){kind, name, "unused", reason, command});
 }
 
 static bool is_origin(const struct advice *a, const char *image)
@@ -97,19 +112,17 @@ static bool is_origin(const struct advice *a, const char *image)
 
 static void advice_run(struct study *s)
 {
-	const struct advice *a = (struct advice *)s;
+	struct advice *a = (struct advice *)s;
 	const struct view *v = &s->view;
-	size_t unknown = 0;
+	unsigned position = 0;
 
-	pack_map(&s->out);
-	pack_key(&s->out, "advice");
-	pack_array(&s->out);
+	(void)result_pack_until(&s->out, &advice_list_result, a, &position);
 	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms && !s->m->history.is_stopping; vm++) {
 		const struct subject *subject = subject_of(s, false, vm->name);
 
 		if (vm->is_wanted && !subject->owner_key && !subject->resizes_itself &&
 		    project_set_has(&a->projects, subject->project))
-			unknown += !advise_vm(s, vm);
+			a->n_unjudged += !advise_vm(s, vm);
 	}
 	for (const struct view_volume *volume = v->volumes; volume < v->volumes + v->n_volumes; volume++)
 		if (!volume->vm[0] && !volume->is_deleted &&
@@ -120,9 +133,7 @@ static void advice_run(struct study *s)
 		if (!is_origin(a, a->images[i].name))
 			pack_unused(&s->out, "image", a->images[i].name, a->images[i].bytes, "rm",
 				    "in no CD-ROM drive and the source of no volume");
-	pack_end(&s->out);
-	pack_kv_u64(&s->out, "vms_with_short_history", unknown);
-	pack_end(&s->out);
+	(void)result_pack_until(&s->out, &advice_list_result, a, &position);
 }
 
 static void advice_done(struct study *s)

@@ -197,87 +197,138 @@ static const char *name_move(const struct balancing *b, const struct balance_mov
 	return ret;
 }
 
-static void pack_move(const struct balancing *b, const struct balance_move *move, struct pack *p)
-{
-	char text[COMMAND_BYTES];
+struct move_row {
+	const char *vm, *from, *to, *replica_from, *replica_to;
+	char reason[COMMAND_BYTES], command[COMMAND_BYTES], text[COMMAND_BYTES];
+};
 
-	pack_map(p);
-	pack_kv_str(p, "vm", b->vms[move->vm].name);
-	pack_kv_str(p, "from", name_of(b, move->from));
-	pack_kv_str(p, "to", name_of(b, move->to));
-	describe(b, move, text);
-	pack_kv_str(p, "reason", text);
-	(void)snprintf(text, sizeof text, "kedge vm move %s --to %s", b->vms[move->vm].name, name_of(b, move->to));
-	pack_kv_str(p, "command", move->to == move->from ? "kedge balance --apply" : text);
-	pack_kv_str(p, "text", name_move(b, move, text));
-	pack_kv_str(p, "replica_from", move->added ? name_of(b, move->dropped) : NULL);
-	pack_kv_str(p, "replica_to", move->added ? name_of(b, move->added) : NULL);
-	pack_end(p);
-}
+#define S struct move_row
+static const struct result_key move_keys[] = {
+	{"vm", RESULT_STRING, FROM(vm), COLUMN(1, "VM")},
+	{"from", RESULT_STRING, FROM(from)},
+	{"to", RESULT_STRING, FROM(to)},
+	{"reason", RESULT_STRING, FROM(reason), COLUMN(2, "REASON")},
+	{"command", RESULT_STRING, FROM(command), COLUMN(3, "COMMAND")},
+	{"text", RESULT_STRING, FROM(text)},
+	{"replica_from", RESULT_STRING | OR_NULL, FROM(replica_from)},
+	{"replica_to", RESULT_STRING | OR_NULL, FROM(replica_to)},
+	{0},
+};
+#undef S
+static const struct result move_result = {"BalanceMove", move_keys};
 
 /* Programs make each of `moves` with vm.move, so those of a replica alone are listed apart. */
-static void pack_moves(struct balancing *b, const char *key, bool of_replicas)
+static void pack_moves(struct balancing *b, bool of_replicas)
 {
-	pack_key(&b->study.out, key);
-	pack_array(&b->study.out);
-	for (const struct balance_move *move = b->plan.moves; move < b->plan.moves + b->plan.n_moves; move++)
-		if ((move->to == move->from) == of_replicas)
-			pack_move(b, move, &b->study.out);
-	pack_end(&b->study.out);
+	for (const struct balance_move *move = b->plan.moves; move < b->plan.moves + b->plan.n_moves; move++) {
+		struct move_row row = {b->vms[move->vm].name,
+				       name_of(b, move->from),
+				       name_of(b, move->to),
+				       move->added ? name_of(b, move->dropped) : nullptr,
+				       move->added ? name_of(b, move->added) : nullptr,
+				       .command = "kedge balance --apply"};
+
+		if ((move->to == move->from) != of_replicas)
+			continue;
+		describe(b, move, row.reason);
+		(void)name_move(b, move, row.text);
+		if (!of_replicas)
+			(void)snprintf(row.command, sizeof row.command, "kedge vm move %s --to %s", row.vm, row.to);
+		result_pack(&b->study.out, &move_result, &row);
+	}
 }
+
+struct node_row {
+	const char *name, *needed_because, *overloaded_because;
+	bool is_available, is_hot, is_spare;
+	double load, load_after, temperature;
+	uint64_t replicas;
+};
+
+#define S struct node_row
+static const struct result_key node_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"available", RESULT_BOOLEAN, FROM(is_available)},
+	{"load", RESULT_NUMBER | OR_UNKNOWN, FROM(load), .help = "the larger share, of its CPUs or its memory"},
+	{"load_after", RESULT_NUMBER | OR_UNKNOWN, FROM(load_after)},
+	{"temperature", RESULT_NUMBER | OR_UNKNOWN, FROM(temperature), .help = "in degrees Celsius"},
+	{"overheating", RESULT_BOOLEAN, FROM(is_hot)},
+	{"replicas", RESULT_INTEGER, FROM(replicas)},
+	{"spare", RESULT_BOOLEAN, FROM(is_spare), .help = "it can be switched off after the moves"},
+	{"needed_because", RESULT_STRING | OR_NULL, FROM(needed_because)},
+	{"overloaded_because", RESULT_STRING | OR_NULL, FROM(overloaded_because)},
+	{0},
+};
+#undef S
+static const struct result node_result = {"BalanceNode", node_keys};
 
 static void pack_node(struct balancing *b, const struct scheduler_node *node)
 {
-	struct study *s = &b->study;
 	node_id_t id = node->node;
-	float temperature = s->m->planning->temperatures[id].value;
-	uint64_t replicas = 0;
+	float temperature = b->study.m->planning->temperatures[id].value;
+	struct node_row row = {name_of(b, id),
+			       b->plan.needed_for[id],
+			       b->plan.stays_loaded[id],
+			       node->can_run,
+			       .is_hot = b->input.hot & node_set_of(id),
+			       .is_spare = b->plan.spare & node_set_of(id),
+			       .load = study_round(b->plan.before[id], 3),
+			       .load_after = study_round(b->plan.after[id], 3),
+			       .temperature = temperature > 0 ? study_round(temperature, 0) : NAN};
 
 	for (size_t i = 0; i < b->input.n_volumes; i++)
-		replicas += (b->volumes[i].holders & node_set_of(id)) != 0;
-	pack_map(&s->out);
-	pack_kv_str(&s->out, "name", name_of(b, id));
-	pack_kv_bool(&s->out, "available", node->can_run);
-	study_pack(s, "load", b->plan.before[id], 3);
-	study_pack(s, "load_after", b->plan.after[id], 3);
-	study_pack(s, "temperature", temperature > 0 ? temperature : NAN, 0);
-	pack_kv_bool(&s->out, "overheating", b->input.hot & node_set_of(id));
-	pack_kv_u64(&s->out, "replicas", replicas);
-	pack_kv_bool(&s->out, "spare", b->plan.spare & node_set_of(id));
-	pack_kv_str(&s->out, "needed_because", b->plan.needed_for[id]);
-	pack_kv_str(&s->out, "overloaded_because", b->plan.stays_loaded[id]);
-	pack_end(&s->out);
+		row.replicas += (b->volumes[i].holders & node_set_of(id)) != 0;
+	result_pack(&b->study.out, &node_result, &row);
 }
+
+struct plan_row {
+	const struct balancing *b;
+	double threshold;
+	bool is_moving, is_waiting;
+};
+
+#define S struct plan_row
+static const struct result_key balance_plan_keys[] = {
+	{"mode", RESULT_STRING, VIA(b, study.policy.balancing)},
+	{"strategy", RESULT_STRING, VIA(b, study.policy.balance_strategy)},
+	{"threshold", RESULT_NUMBER, FROM(threshold)},
+	{"partial", RESULT_BOOLEAN, VIA(b, plan.is_partial), .help = "the search has reached its limit"},
+	{"deferred", RESULT_BOOLEAN, VIA(b, plan.is_deferred), .help = "a new VM awaits its node"},
+	{"nodes", RESULT_OBJECT | AS_STREAM, .of = &node_result},
+	{"moves", RESULT_OBJECT | AS_STREAM, .of = &move_result},
+	{"replica_moves", RESULT_OBJECT | AS_STREAM, .of = &move_result, .help = "those of a replica alone"},
+	{"has_reserve_after", RESULT_BOOLEAN, VIA(b, plan.has_reserve)},
+	{"applying", RESULT_BOOLEAN, VIA(b, mover.is_applying),
+	 .help = "`balance.apply` is in progress; `moving`, `waiting`, `moved` and `failure` describe it"},
+	{"moving", RESULT_STRING, VIA(b, mover.what), KNOWN(is_moving)},
+	{"waiting", RESULT_STRING, VIA(b, mover.wait.text), KNOWN(is_waiting)},
+	{"moved", RESULT_INTEGER, VIA(b, mover.n_done)},
+	{"failure", RESULT_STRING | OR_NULL, VIA(b, mover.failure)},
+	{0},
+};
+#undef S
+const struct result balance_plan_result = {"BalancePlan", balance_plan_keys};
 
 static void balancing_run(struct study *s)
 {
 	struct balancing *b = (struct balancing *)s;
+	const struct plan_row row = {b, study_round(b->input.threshold, 2), b->mover.vm[0],
+				     b->mover.is_applying && b->mover.wait.code};
+	unsigned position = 0;
 
 	add_measurements(b);
 	if (s->m->history.is_stopping)
 		return;
 	scheduler_balance(&b->input, &b->plan);
-	pack_map(&s->out);
-	pack_kv_str(&s->out, "mode", s->policy.balancing);
-	pack_kv_str(&s->out, "strategy", s->policy.balance_strategy);
-	study_pack(s, "threshold", b->input.threshold, 2);
-	pack_kv_bool(&s->out, "partial", b->plan.is_partial);
-	pack_kv_bool(&s->out, "deferred", b->plan.is_deferred);
-	pack_key(&s->out, "nodes");
-	pack_array(&s->out);
+	(void)result_pack_until(&s->out, &balance_plan_result, &row, &position);
 	for (size_t i = 0; i < b->view.n_nodes; i++)
 		if (!view_node_by_id(&s->view, b->nodes[i].node)->is_witness)
 			pack_node(b, &b->nodes[i]);
-	pack_end(&s->out);
-	pack_moves(b, "moves", false);
-	pack_moves(b, "replica_moves", true);
-	pack_kv_bool(&s->out, "has_reserve_after", b->plan.has_reserve);
-	pack_kv_bool(&s->out, "applying", b->mover.is_applying);
-	pack_kv_str(&s->out, "moving", b->mover.vm[0] ? b->mover.what : NULL);
-	pack_kv_str(&s->out, "waiting", b->mover.is_applying && b->mover.wait.code ? b->mover.wait.text : NULL);
-	pack_kv_u64(&s->out, "moved", b->mover.n_done);
-	pack_kv_str(&s->out, "failure", b->mover.failure[0] ? b->mover.failure : NULL);
-	pack_end(&s->out);
+	(void)result_pack_until(&s->out, &balance_plan_result, &row, &position);
+	pack_moves(b, false);
+	(void)result_pack_until(&s->out, &balance_plan_result, &row, &position);
+	pack_moves(b, true);
+	(void)result_pack_until(&s->out, &balance_plan_result, &row, &position);
 }
 
 /* ---- on the loop again ---- */

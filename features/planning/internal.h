@@ -93,8 +93,8 @@ struct study {
 void study_start(struct metrics *m, struct study *s);
 /* [loop] The defaults, and false, if the object does not exist. */
 bool study_load(const struct study *s, const struct kind *k, const char *name, void *ret);
-/* [any] Rounded to @digits decimal places; nil for NaN. */
-void study_pack(struct study *s, const char *key, double value, int digits);
+/* [any] Round @value to @digits decimal places. */
+double study_round(double value, int digits);
 
 /* ---- subjects.c ---- */
 

@@ -20,6 +20,8 @@ struct usage_query {
 	char missing_project[NAME_BYTES_MAX]; /* the selected one if it does not exist; a deleted one has usage */
 };
 
+extern const struct result capacity_forecast_result, advice_list_result, usage_report_result, balance_plan_result;
+
 /* Each @r is answered once. */
 void planning_forecast(struct metrics *m, struct request *r);
 void planning_advise(struct metrics *m, struct request *r, const struct project_set *projects);

@@ -78,13 +78,9 @@ bool study_load(const struct study *s, const struct kind *k, const char *name, v
 	return store_resource(s->m->config.store, k->name, name, &row);
 }
 
-void study_pack(struct study *s, const char *key, double value, int digits)
+double study_round(double value, int digits)
 {
 	double scale = pow(10, digits);
 
-	pack_key(&s->out, key);
-	if (isfinite(value))
-		pack_double(&s->out, round(value * scale) / scale);
-	else
-		pack_nil(&s->out);
+	return round(value * scale) / scale;
 }

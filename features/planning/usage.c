@@ -16,6 +16,7 @@
 #define MONTH_HOURS     730
 #define BUDGETS_EVERY   (15 * USEC_PER_SEC)
 #define REPORT_ROWS_MAX 2048
+#define DATE_BYTES      32
 
 /* ---- accounting ---- */
 
@@ -129,36 +130,101 @@ struct usage_report {
 	bool has_rows;
 };
 
-static void pack_date(struct pack *p, const char *key, uint32_t day)
-{
-	char text[32];
+struct figures {
+	const char *name; /* of a day or a group */
+	bool has_name, is_wanted, meets_target;
+	double vm_hours, vcpu_hours, memory, disk, energy, cost, availability;
+	uint64_t downtime_sec;
+};
 
-	(void)date_format(USEC_PER_SEC * DAY_SEC * day, DATE_DAY, text, sizeof text);
-	pack_kv_str(p, key, text);
+#define S struct figures
+static const struct result_key figures_keys[] = {
+	{"vm_hours", RESULT_NUMBER, FROM(vm_hours)},
+	{"vcpu_hours", RESULT_NUMBER, FROM(vcpu_hours)},
+	{"memory_gib_hours", RESULT_NUMBER, FROM(memory)},
+	{"disk_gib_hours", RESULT_NUMBER, FROM(disk)},
+	{"energy_kwh", RESULT_NUMBER | OR_UNKNOWN, FROM(energy)},
+	{"cost", RESULT_NUMBER | OR_UNKNOWN, FROM(cost)},
+	{"availability", RESULT_NUMBER | OR_UNKNOWN, FROM(availability), .help = "in percent"},
+	{"downtime_sec", RESULT_INTEGER, FROM(downtime_sec)},
+	{"meets_target", RESULT_BOOLEAN, FROM(meets_target), KNOWN(is_wanted)},
+	{0},
+};
+static const struct result figures_result = {"UsageFigures", figures_keys};
+
+static const struct result_key day_keys[] = {
+	{"date", RESULT_STRING, FROM(name)},
+	{"", RESULT_KEYS, .of = &figures_result},
+	{0},
+};
+static const struct result day_result = {"UsageDay", day_keys};
+
+static const struct result_key group_keys[] = {
+	{"name", RESULT_STRING, FROM(name), KNOWN(has_name),
+	 .help = "the project, or the label's value; null for the rest"},
+	{"", RESULT_KEYS, .of = &figures_result},
+	{0},
+};
+static const struct result group_result = {"UsageGroup", group_keys};
+#undef S
+
+struct report_row {
+	const struct usage_report *r;
+	bool has_prices;
+	double target, measured_hours;
+	char since[DATE_BYTES], before[DATE_BYTES];
+	struct figures total;
+};
+
+#define S struct report_row
+static const struct result_key usage_report_keys[] = {
+	{"since", RESULT_STRING, FROM(since), .help = "the first day, in UTC"},
+	{"before", RESULT_STRING, FROM(before), .help = "the day after the last"},
+	{"label", RESULT_STRING | OR_NULL, VIA(r, query.label)},
+	{"currency", RESULT_STRING, VIA(r, prices.list.currency), KNOWN(has_prices)},
+	{"availability_target", RESULT_NUMBER, FROM(target)},
+	{"days", RESULT_OBJECT | AS_STREAM, .of = &day_result},
+	{"measured_hours", RESULT_NUMBER, FROM(measured_hours)},
+	{"groups", RESULT_OBJECT | AS_STREAM, .of = &group_result},
+	{"total", RESULT_OBJECT, FROM(total), .of = &figures_result},
+	{0},
+};
+#undef S
+const struct result usage_report_result = {"UsageReport", usage_report_keys};
+
+static const char *format_day(uint32_t day, char ret[DATE_BYTES])
+{
+	(void)date_format(USEC_PER_SEC * DAY_SEC * day, DATE_DAY, ret, DATE_BYTES);
+	return ret;
 }
 
-/* Ends the map. */
-static void pack_figures(struct usage_report *r, const struct ledger_row *row)
+/* @name may be NULL. */
+static struct figures compute_figures(const struct usage_report *r, const char *name, const struct ledger_row *row)
 {
 	const uint64_t *c = row->counters;
 	uint64_t wanted = c[USAGE_WANTED] > c[USAGE_DOWN] ? c[USAGE_WANTED] : c[USAGE_DOWN];
 	double availability = wanted ? 100 * (double)(wanted - c[USAGE_DOWN]) / (double)wanted : NAN;
-	struct study *s = &r->study;
 
-	study_pack(s, "vm_hours", (double)c[USAGE_VMS] / HOUR_SEC, 4);
-	study_pack(s, "vcpu_hours", (double)c[USAGE_VCPUS] / HOUR_SEC, 4);
-	study_pack(s, "memory_gib_hours", (double)c[USAGE_MEMORY] / GIB_HOUR, 4);
-	study_pack(s, "disk_gib_hours", (double)c[USAGE_DISK] / GIB_HOUR, 4);
-	study_pack(s, "energy_kwh", c[USAGE_POWER] ? (double)c[USAGE_POWER] / KILOWATT_HOUR : NAN, 6);
-	study_pack(s, "cost", cost_of(&r->prices, row), 4);
-	study_pack(s, "availability", availability, 4);
-	pack_kv_u64(&s->out, "downtime_sec", c[USAGE_DOWN]);
-	pack_key(&s->out, "meets_target");
-	if (wanted)
-		pack_bool(&s->out, availability >= r->query.target);
-	else
-		pack_nil(&s->out);
-	pack_end(&s->out);
+	return (struct figures){.name = name,
+				.has_name = name,
+				.is_wanted = wanted,
+				.meets_target = availability >= r->query.target,
+				.vm_hours = study_round((double)c[USAGE_VMS] / HOUR_SEC, 4),
+				.vcpu_hours = study_round((double)c[USAGE_VCPUS] / HOUR_SEC, 4),
+				.memory = study_round((double)c[USAGE_MEMORY] / GIB_HOUR, 4),
+				.disk = study_round((double)c[USAGE_DISK] / GIB_HOUR, 4),
+				.energy = c[USAGE_POWER] ? study_round((double)c[USAGE_POWER] / KILOWATT_HOUR, 6) : NAN,
+				.cost = study_round(cost_of(&r->prices, row), 4),
+				.availability = study_round(availability, 4),
+				.downtime_sec = c[USAGE_DOWN]};
+}
+
+static void pack_figures(struct usage_report *r, const struct result *as, const char *name,
+			 const struct ledger_row *row)
+{
+	const struct figures figures = compute_figures(r, name, row);
+
+	result_pack(&r->study.out, as, &figures);
 }
 
 static void report_day(struct usage_report *r, uint32_t number)
@@ -166,6 +232,7 @@ static void report_day(struct usage_report *r, uint32_t number)
 	const struct ledger_table *downtime = &r->downtime[number - r->query.first_day];
 	struct ledger_row sum = {0};
 	struct ledger_day day;
+	char date[DATE_BYTES];
 
 	ledger_read(&r->study.m->planning->ledger, number, &day);
 	for (size_t i = 0; i < downtime->n; i++)
@@ -187,57 +254,40 @@ static void report_day(struct usage_report *r, uint32_t number)
 	add_counters(&r->total, &sum);
 	r->measured_sec += day.measured_sec;
 	free(day.table.rows);
-	pack_map(&r->study.out);
-	pack_date(&r->study.out, "date", number);
-	pack_figures(r, &sum);
+	pack_figures(r, &day_result, format_day(number, date), &sum);
 }
 
 /* What lacks the label follows in a row without a name. */
 static void pack_groups(struct usage_report *r)
 {
 	struct ledger_row rest = r->total;
-	struct pack *p = &r->study.out;
 
-	pack_array(p);
 	for (size_t i = 0; i < r->groups.n; i++) {
 		for (size_t k = 0; k < USAGE_COUNTERS; k++)
 			rest.counters[k] -= r->groups.rows[i].counters[k];
-		pack_map(p);
-		pack_kv_str(p, "name", r->groups.rows[i].value);
-		pack_figures(r, &r->groups.rows[i]);
+		pack_figures(r, &group_result, r->groups.rows[i].value, &r->groups.rows[i]);
 	}
 	if (rest.counters[USAGE_VMS] || rest.counters[USAGE_DISK] || rest.counters[USAGE_WANTED] ||
-	    rest.counters[USAGE_POWER]) {
-		pack_map(p);
-		pack_kv_str(p, "name", NULL);
-		pack_figures(r, &rest);
-	}
-	pack_end(p);
+	    rest.counters[USAGE_POWER])
+		pack_figures(r, &group_result, nullptr, &rest);
 }
 
 static void report_run(struct study *s)
 {
 	struct usage_report *r = (struct usage_report *)s;
-	struct pack *p = &s->out;
+	struct report_row row = {r, r->prices.exist, .target = study_round(r->query.target, 6)};
+	unsigned position = 0;
 
-	pack_map(p);
-	pack_date(p, "since", r->query.first_day);
-	pack_date(p, "before", r->query.end_day);
-	pack_kv_str(p, "label", r->query.label[0] ? r->query.label : NULL);
-	pack_kv_str(p, "currency", r->prices.exist ? r->prices.list.currency : NULL);
-	study_pack(s, "availability_target", r->query.target, 6);
-	pack_key(p, "days");
-	pack_array(p);
+	(void)format_day(r->query.first_day, row.since);
+	(void)format_day(r->query.end_day, row.before);
+	(void)result_pack_until(&s->out, &usage_report_result, &row, &position);
 	for (uint32_t day = r->query.first_day; day < r->query.end_day && !s->m->history.is_stopping; day++)
 		report_day(r, day);
-	pack_end(p);
-	study_pack(s, "measured_hours", (double)r->measured_sec / HOUR_SEC, 4);
-	pack_key(p, "groups");
+	row.measured_hours = study_round((double)r->measured_sec / HOUR_SEC, 4);
+	row.total = compute_figures(r, nullptr, &r->total);
+	(void)result_pack_until(&s->out, &usage_report_result, &row, &position);
 	pack_groups(r);
-	pack_key(p, "total");
-	pack_map(p);
-	pack_figures(r, &r->total);
-	pack_end(p);
+	(void)result_pack_until(&s->out, &usage_report_result, &row, &position);
 	if (r->query.missing_project[0] && !r->has_rows)
 		(void)err_set(&s->error, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)",
 			      r->query.missing_project);

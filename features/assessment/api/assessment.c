@@ -111,6 +111,46 @@ size_t assessment_visit(const struct site_facts *site, const struct kind_ops *op
 
 /* ---- the report ---- */
 
+struct check_row {
+	const struct requirement *r;
+	const char *section, *result, *evidence, *remedy;
+};
+
+#define S struct check_row
+static const struct result_key check_keys[] = {
+	{"section", RESULT_STRING, FROM(section)},
+	{"id", RESULT_STRING, VIA(r, id), COLUMN(1, "CHECK")},
+	{"pci_dss", RESULT_STRING | OR_NULL, VIA(r, control), COLUMN(2, "PCI DSS")},
+	{"title", RESULT_STRING, VIA(r, title), COLUMN(4, "REQUIREMENT")},
+	{"result", RESULT_STRING, FROM(result), .values = "passed|failed|manual", COLUMN(3, "RESULT")},
+	{"evidence", RESULT_STRING, FROM(evidence)},
+	{"remedy", RESULT_STRING | OR_NULL, FROM(remedy)},
+	{0},
+};
+#undef S
+static const struct result check_result = {"AssessmentCheck", check_keys};
+
+struct report_row {
+	usec_t time;
+	const char *notice;
+	struct store_cluster cluster;
+	uint64_t counts[FINDING_RESULTS];
+};
+
+#define S struct report_row
+static const struct result_key assessment_keys[] = {
+	{"site", RESULT_STRING, FROM(cluster.name)},
+	{"time", RESULT_TIME, FROM(time)},
+	{"notice", RESULT_STRING, FROM(notice)},
+	{"checks", RESULT_OBJECT | AS_STREAM, .of = &check_result},
+	{"manual", RESULT_INTEGER, FROM(counts[FINDING_MANUAL]), .help = "those that Kedge cannot check"},
+	{"passed", RESULT_INTEGER, FROM(counts[FINDING_PASSED])},
+	{"failed", RESULT_INTEGER, FROM(counts[FINDING_FAILED])},
+	{0},
+};
+#undef S
+const struct result assessment_result = {"Assessment", assessment_keys};
+
 static enum finding_result pack_requirement(const struct site_facts *site, const char *section,
 					    const struct requirement *r, struct pack *p)
 {
@@ -123,39 +163,23 @@ static enum finding_result pack_requirement(const struct site_facts *site, const
 		finding_leave_open(&f, "%s", r->advice);
 	CHECK(f.evidence[0]);
 	(void)snprintf(evidence, sizeof evidence, f.further ? "%s (and %zu more)" : "%s", f.evidence, f.further);
-	pack_map(p);
-	pack_kv_str(p, "section", section);
-	pack_kv_str(p, "id", r->id);
-	pack_kv_str(p, "pci_dss", r->control);
-	pack_kv_str(p, "title", r->title);
-	pack_kv_str(p, "result", result_names[f.result]);
-	pack_kv_str(p, "evidence", evidence);
-	pack_kv_str(p, "remedy", f.result == FINDING_FAILED ? f.remedy : NULL);
-	pack_end(p);
+	result_pack(p, &check_result,
+		    &(struct check_row){r, section, result_names[f.result], evidence,
+					f.result == FINDING_FAILED ? f.remedy : nullptr});
 	return f.result;
 }
 
 static void pack_report(const struct site_facts *site, struct pack *p)
 {
-	uint64_t counts[FINDING_RESULTS] = {0};
-	struct store_cluster cluster;
-	char now[40];
+	struct report_row row = {.time = clock_cluster(), .notice = NOTICE};
+	unsigned position = 0;
 
-	store_cluster(site->api->store, &cluster);
-	clock_format(clock_cluster(), now, sizeof now);
-	pack_map(p);
-	pack_kv_str(p, "site", cluster.name);
-	pack_kv_str(p, "time", now);
-	pack_kv_str(p, "notice", NOTICE);
-	pack_key(p, "checks");
-	pack_array(p);
+	store_cluster(site->api->store, &row.cluster);
+	(void)result_pack_until(p, &assessment_result, &row, &position);
 	for (size_t i = 0; i < ARRAY_LEN(sections); i++)
 		for (const struct requirement *r = sections[i].requirements; r->id; r++)
-			counts[pack_requirement(site, sections[i].name, r, p)]++;
-	pack_end(p);
-	for (size_t i = 0; i < FINDING_RESULTS; i++)
-		pack_kv_u64(p, result_names[i], counts[i]);
-	pack_end(p);
+			row.counts[pack_requirement(site, sections[i].name, r, p)]++;
+	(void)result_pack_until(p, &assessment_result, &row, &position);
 }
 
 int method_compliance_judge(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)

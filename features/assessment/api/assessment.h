@@ -59,6 +59,8 @@ size_t assessment_visit(const struct site_facts *site, const struct kind_ops *op
 			void (*visit)(const struct site_facts *site, const void *spec, struct finding *f),
 			struct finding *f);
 
+extern const struct result assessment_result;
+
 int method_compliance_judge(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 #endif

@@ -34,8 +34,10 @@ static void method_assess(struct api *, struct request *r)
 static const struct method methods[] = {
 	{"compliance.assess", METHOD_LOCAL, VERB_READ, "audit", .is_strict = true, .local = method_assess,
 	 .after = "compliance.fixes", .route = "GET /v1/compliance/assessment",
-	 .summary = "Check the site's logins, audit trail, encryption and backups"},
-	{"compliance.judge", METHOD_READ, VERB_REPORT, "audit", .is_internal = true, .read = method_compliance_judge},
+	 .summary = "Check the site's logins, audit trail, encryption and backups",
+	 .result = &assessment_result},
+	{"compliance.judge", METHOD_READ, VERB_REPORT, "audit", .is_internal = true, .read = method_compliance_judge,
+	 .result = &assessment_result},
 	{0},
 };
 /* clang-format on */

@@ -4,6 +4,7 @@
 
 #include "cli/cluster/placement.h"
 #include "cli/output/csv.h"
+#include "cli/output/result_table.h"
 #include "features/policy/cli/compliance.h"
 
 #include <stdio.h>
@@ -53,16 +54,7 @@ static void print_failures(const struct msgpack_object *site)
 
 void assessment_print_site(const struct msgpack_object *site)
 {
-	static const char *const titles[] = {"CHECK", "PCI DSS", "RESULT", "REQUIREMENT"};
-	static const char *const columns[] = {"id", "pci_dss", "result", "title"};
-	const struct msgpack_object *check;
-	struct table t;
-
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (check = check_at(site, i)); i++)
-		for (size_t k = 0; k < ARRAY_LEN(columns); k++)
-			table_text_cell(&t, check, columns[k]);
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"checks", .result = "AssessmentCheck"}, site);
 	print_failures(site);
 	(void)printf("\n%u passed, %u failed, and %u are manual: Kedge cannot check them. --html shows all evidence.",
 		     (unsigned)number_of(site, "passed"), (unsigned)number_of(site, "failed"),

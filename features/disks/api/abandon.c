@@ -138,21 +138,43 @@ static void describe_set_aside(struct api *api, const struct store_volume *v, st
 			}
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char time[TIME_BYTES];
+struct volume_row {
+	const char *name, *vm, *replica, *text;
+	bool is_forced;
+	struct store_node node;
+	usec_t since, backup;
+};
 
-	clock_format(wall, time, sizeof time);
-	pack_kv_str(p, key, wall ? time : NULL);
-}
+#define S struct volume_row
+static const struct result_key stranded_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"vm", RESULT_STRING | OR_NULL, FROM(vm)},
+	{"forced", RESULT_BOOLEAN, FROM(is_forced)},
+	{"node", RESULT_STRING | OR_NULL, FROM(node.name), .help = "of the best reachable replica"},
+	{"replica", RESULT_STRING, FROM(replica), .values = "unchanged|outdated|half-resynced|incomplete|none"},
+	{"outdated_since", RESULT_TIME | OR_NULL, FROM(since)},
+	{"newest_backup", RESULT_TIME | OR_NULL, FROM(backup)},
+	{"text", RESULT_STRING, FROM(text)},
+	{0},
+};
+#undef S
+static const struct result stranded_result = {"StrandedVolume", stranded_keys};
+
+static const struct result_key abandonment_keys[] = {
+	{"volumes", RESULT_OBJECT | AS_STREAM, .of = &stranded_result},
+	{0},
+};
+const struct result abandonment_result = {"Abandonment", abandonment_keys};
 
 static void plan_volume(struct abandonment *p, const struct group *g, const struct store_volume *v, bool is_forced)
 {
 	const struct outdated o = best_replica(p->api, v);
 	usec_t backup = outdated_newest_backup(p->api, v);
 	enum effect effect = o.state == OUTDATED_UNCHANGED ? EFFECT_MOVE : EFFECT_ERASE;
-	struct store_node node = {0};
 	char fitted[ANSWER_BYTES_MAX];
+	struct volume_row row = {
+		v->name,   g->vm && !g->vm->is_export ? v->vm : nullptr,   state_names[o.state], fitted,
+		is_forced, .since = o.state >= OUTDATED_OLD ? o.since : 0, .backup = backup};
 	struct buf text = {0};
 
 	CHECK(!is_forced || o.state >= OUTDATED_OLD);
@@ -166,16 +188,9 @@ static void plan_volume(struct abandonment *p, const struct group *g, const stru
 	buf_append(&text, "", 1);
 	text_fit(fitted, sizeof fitted, (char *)text.data);
 	effect_add(p->change->effects, is_forced ? effect : EFFECT_BLOCKED, "volume", v->name, "%s", fitted);
-	pack_map(&p->result);
-	pack_kv_str(&p->result, "name", v->name);
-	pack_kv_str(&p->result, "vm", g->vm && !g->vm->is_export ? v->vm : NULL);
-	pack_kv_bool(&p->result, "forced", is_forced);
-	pack_kv_str(&p->result, "node", store_node(p->api->store, o.node, &node) ? node.name : NULL);
-	pack_kv_str(&p->result, "replica", state_names[o.state]);
-	pack_time(&p->result, "outdated_since", o.state >= OUTDATED_OLD ? o.since : 0);
-	pack_time(&p->result, "newest_backup", backup);
-	pack_kv_str(&p->result, "text", fitted);
-	pack_end(&p->result);
+	if (!store_node(p->api->store, o.node, &row.node))
+		row.node.name[0] = '\0';
+	result_pack(&p->result, &stranded_result, &row);
 	buf_free(&text);
 	p->stranded++;
 }
@@ -264,6 +279,7 @@ int abandon_method(struct api *api, const struct msgpack_object *params, struct 
 	struct abandonment p = {.api = api, .change = c, .result = {.out = &c->result}};
 	struct store_node node;
 	bool is_accepted = false;
+	unsigned position = 0;
 
 	if (method_node_named(api, params, &node, e) < 0)
 		return e->code;
@@ -273,23 +289,20 @@ int abandon_method(struct api *api, const struct msgpack_object *params, struct 
 	if (method_node_fence_ack(api, params, c, e) < 0)
 		return e->code;
 	p.node = node.node;
-	pack_map(&p.result);
-	pack_key(&p.result, "volumes");
-	pack_array(&p.result);
+	(void)result_pack_until(&p.result, &abandonment_result, nullptr, &position);
 	plan_groups(&p);
-	pack_end(&p.result);
-	pack_end(&p.result);
+	(void)result_pack_until(&p.result, &abandonment_result, nullptr, &position);
 	if (p.stranded == 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "node '%s': no volume has its only in-sync replica there, so nothing needs to be "
 			       "abandoned; see kedge status",
 			       node.name);
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &is_accepted);
-	if (!is_accepted && !c->effects)
-		return err_set(e, PROTO_E_INVALID,
-			       "node '%s': abandoning it loses data; see what with --dry-run, then confirm with "
-			       "--accept-data-loss",
-			       node.name);
+	if (!is_accepted && !c->effects) {
+		(void)err_set(e, PROTO_E_INVALID, "node '%s': abandoning it loses data", node.name);
+		return err_needs_consent(e, PROTO_E_INVALID, "accept_data_loss",
+					 "; see what with --dry-run, then confirm with --accept-data-loss");
+	}
 	effect_add(c->effects, EFFECT_REMOVE, "node", node.name,
 		   "counts as powered off; if it still runs, its VMs run TWICE. If it returns, its replicas are kept");
 	return 0;

@@ -6,6 +6,7 @@
 #include "agent/api/feature.h"
 
 extern const struct param abandon_params[];
+extern const struct result abandonment_result;
 int abandon_method(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* Add an alert of @code if volumes wait for @node, although outdated replicas are reachable. */
 void abandon_find_alert(struct trouble_list *l, const struct alert_type *code, const struct store_node *node);

@@ -47,6 +47,7 @@ void disks_publish(struct api *api, const struct buf *report);
 const struct msgpack_object *disks_report(struct api *api, node_id_t node); /* NULL: none is recent */
 
 /* probe.c */
+extern const struct result node_disks_result;
 void disks_probe_step(struct api *api, usec_t now);
 
 /* evacuation.c */

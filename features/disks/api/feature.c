@@ -58,14 +58,24 @@ static int method_show(struct api *api, const struct msgpack_object *, struct pa
 	return 0;
 }
 
+struct clearing {
+	uint64_t errors;
+};
+
+#define S struct clearing
+static const struct result_key cleared_keys[] = {
+	{"cleared", RESULT_INTEGER, FROM(errors)},
+	{0},
+};
+#undef S
+static const struct result cleared_result = {"ClearedDiskErrors", cleared_keys};
+
 static int method_clear(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	struct disks *d = disks_of(api);
 
 	d->own.must_clear = true;
-	pack_map(out);
-	pack_kv_u64(out, "cleared", error_counts_of(&d->own.errors, NULL));
-	pack_end(out);
+	result_pack(out, &cleared_result, &(struct clearing){error_counts_of(&d->own.errors, NULL)});
 	return 0;
 }
 
@@ -83,21 +93,24 @@ static int method_try_clear(struct api *api, const struct msgpack_object *, stru
 
 static const struct method methods[] = {
 	{"node.disks", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .read = method_show,
-	 .summary = "Read the health of the node's disks"},
+	 .summary = "Read the health of the node's disks", .result = &node_disks_result},
 	{"node.clear_disk_errors", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
-	 .read = method_clear, .summary = "Reset the count of the node's disk errors"},
+	 .read = method_clear, .summary = "Reset the count of the node's disk errors", .result = &cleared_result},
 	{DRY_RUN "node.clear_disk_errors", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
 	 .read = method_try_clear},
 	{"pool.list", METHOD_READ, VERB_READ, "node", .read = pools_list,
-	 .summary = "List the storage pools of all nodes"},
+	 .summary = "List the storage pools of all nodes", .result = &pool_list_result},
 	{"pool.show", METHOD_READ, VERB_READ, "node", params_name, .read = pools_show,
-	 .summary = "Read a storage pool on each node that has it"},
+	 .summary = "Read a storage pool on each node that has it", .result = &pool_list_result},
 	{"pool.import", METHOD_DERIVED, VERB_ADMINISTER, "node", import_params, .is_strict = true,
-	 .change = import_method, .summary = "Use the replicas that a node has found in a pool"},
+	 .change = import_method, .summary = "Use the replicas that a node has found in a pool",
+	 .result = &pool_import_result},
 	{"node.discard_kept", METHOD_DERIVED, VERB_ADMINISTER, "node", kept_params, .is_strict = true,
-	 .change = kept_method_discard, .summary = "Erase the node's kept replicas (discards data)"},
+	 .change = kept_method_discard, .summary = "Erase the node's kept replicas (discards data)",
+	 .result = &kept_discard_result},
 	{"node.abandon", METHOD_DERIVED, VERB_ADMINISTER, "node", abandon_params, .is_strict = true,
-	 .change = abandon_method, .summary = "Continue from outdated replicas without the node (loses data)"},
+	 .change = abandon_method, .summary = "Continue from outdated replicas without the node (loses data)",
+	 .result = &abandonment_result},
 	{0},
 };
 

@@ -14,10 +14,28 @@
 
 struct outcome {
 	bool is_chosen; /* set by the caller: the request names these files */
+	const char *id;
 	char volume[NAME_BYTES_MAX];
 	const char *action;
 	char text[ANSWER_BYTES_MAX]; /* continues "volume NAME" */
 };
+
+#define S struct outcome
+static const struct result_key outcome_keys[] = {
+	{"id", RESULT_STRING, FROM(id)},
+	{"name", RESULT_STRING, FROM(volume), .help = "of the volume"},
+	{"action", RESULT_STRING, FROM(action), .values = "created|continued|resynced|kept|refused"},
+	{"text", RESULT_STRING, FROM(text)},
+	{0},
+};
+#undef S
+static const struct result outcome_result = {"ImportedFiles", outcome_keys};
+
+static const struct result_key pool_import_keys[] = {
+	{"volumes", RESULT_OBJECT | AS_STREAM, .of = &outcome_result},
+	{0},
+};
+const struct result pool_import_result = {"PoolImport", pool_import_keys};
 
 const struct param import_params[] = {
 	{"name", PARAM_STRING, .help = "the pool's name", .required = true},
@@ -208,15 +226,14 @@ int import_method(struct api *api, const struct msgpack_object *params, struct c
 	node_id_t node = method_node(api, params);
 	struct pack p = {.out = &c->result};
 	struct unused_files f;
-	struct outcome o = {.is_chosen = !takes_all};
+	struct outcome o = {.is_chosen = !takes_all, .id = f.id};
+	unsigned position = 0;
 
 	(void)unpack_str(unpack_key(params, "name"), pool, sizeof pool);
 	(void)unpack_str(unpack_key(params, "id"), id, sizeof id);
 	if (check_pool(api, node, pool, e) < 0)
 		return e->code;
-	pack_map(&p);
-	pack_key(&p, "volumes");
-	pack_array(&p);
+	(void)result_pack_until(&p, &pool_import_result, nullptr, &position);
 	for (size_t cursor = 0; import_next(api, node, &cursor, &f);) {
 		if (strcmp(f.pool, pool_stored(pool)) != 0 || f.content == UNUSED_SNAPSHOTS ||
 		    (!takes_all && strcmp(f.id, id) != 0))
@@ -224,15 +241,9 @@ int import_method(struct api *api, const struct msgpack_object *params, struct c
 		is_found = true;
 		effect_add(c->effects, plan(api, node, &f, c, &o) ? EFFECT_MOVE : EFFECT_BLOCKED, "volume", o.volume,
 			   "%s", o.text);
-		pack_map(&p);
-		pack_kv_str(&p, "id", f.id);
-		pack_kv_str(&p, "name", o.volume);
-		pack_kv_str(&p, "action", o.action);
-		pack_kv_str(&p, "text", o.text);
-		pack_end(&p);
+		result_pack(&p, &outcome_result, &o);
 	}
-	pack_end(&p);
-	pack_end(&p);
+	(void)result_pack_until(&p, &pool_import_result, nullptr, &position);
 	if (!takes_all && !is_found)
 		return err_set(e, PROTO_E_NOT_FOUND, "pool '%s': unused replica '%s' not found (kedge pool show %s)",
 			       pool, id, pool);

@@ -8,6 +8,7 @@
 
 /* import.c */
 extern const struct param import_params[];
+extern const struct result pool_import_result;
 int import_method(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* The replicas that the store has recorded need no administrator. */
 void import_plan_recorded(struct api *api, node_id_t node, struct change *c);
@@ -19,6 +20,7 @@ bool import_next(struct api *api, node_id_t node, size_t *cursor, struct unused_
 
 /* kept.c */
 extern const struct param kept_params[];
+extern const struct result kept_discard_result;
 int kept_method_discard(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct change *c);
 /* The scheduler wants free space for a volume's size. Beside files that were set aside, space for its data suffices. */

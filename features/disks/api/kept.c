@@ -187,6 +187,26 @@ void kept_plan_rebuild(struct api *api, node_id_t node, struct change *c)
 
 /* ---- discarding ---- */
 
+struct discard_row {
+	const char *name;
+	bool is_discarded;
+};
+
+#define S struct discard_row
+static const struct result_key kept_replica_keys[] = {
+	{"name", RESULT_STRING, FROM(name), .help = "of the volume"},
+	{"discarded", RESULT_BOOLEAN, FROM(is_discarded), .help = "false if the volume has no intact primary"},
+	{0},
+};
+#undef S
+static const struct result kept_replica_result = {"KeptReplica", kept_replica_keys};
+
+static const struct result_key kept_discard_keys[] = {
+	{"volumes", RESULT_OBJECT | AS_STREAM, .of = &kept_replica_result},
+	{0},
+};
+const struct result kept_discard_result = {"KeptReplicaList", kept_discard_keys};
+
 static bool may_discard(struct api *api, const struct store_volume *v, const char *what, struct change *c,
 			struct pack *p)
 {
@@ -198,10 +218,7 @@ static bool may_discard(struct api *api, const struct store_volume *v, const cha
 	else
 		effect_add(c->effects, EFFECT_BLOCKED, "volume", v->name,
 			   "keeps its %s, because it has no intact primary", what);
-	pack_map(p);
-	pack_kv_str(p, "name", v->name);
-	pack_kv_bool(p, "discarded", is_spared);
-	pack_end(p);
+	result_pack(p, &kept_replica_result, &(struct discard_row){v->name, is_spared});
 	return is_spared;
 }
 
@@ -227,6 +244,7 @@ int kept_method_discard(struct api *api, const struct msgpack_object *params, st
 	char name[NAME_BYTES_MAX] = "";
 	struct pack p = {.out = &c->result};
 	bool is_accepted = false;
+	unsigned position = 0;
 	struct store_node node;
 	size_t n;
 	const struct store_volume *rows = node_volumes(api->node, &n);
@@ -235,14 +253,13 @@ int kept_method_discard(struct api *api, const struct msgpack_object *params, st
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &is_accepted);
 	if (!store_node_named(api->store, name, &node))
 		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", name);
-	if (!is_accepted)
-		return err_set(e, PROTO_E_INVALID,
-			       "node '%s': its kept replicas may have newer writes; check the current data, then "
-			       "confirm with --accept-data-loss",
-			       name);
-	pack_map(&p);
-	pack_key(&p, "volumes");
-	pack_array(&p);
+	if (!is_accepted) {
+		(void)err_set(e, PROTO_E_INVALID,
+			      "node '%s': its kept replicas may have newer writes; check the current data", name);
+		return err_needs_consent(e, PROTO_E_INVALID, "accept_data_loss",
+					 ", then confirm with --accept-data-loss");
+	}
+	(void)result_pack_until(&p, &kept_discard_result, nullptr, &position);
 	for (const struct store_volume *v = rows; v < rows + n; v++) {
 		const struct store_replica *r = store_volume_on(v, node.node);
 
@@ -250,7 +267,6 @@ int kept_method_discard(struct api *api, const struct msgpack_object *params, st
 			add_leave(v, node.node, "its data was discarded", c);
 	}
 	discard_set_aside(api, node.node, c, &p);
-	pack_end(&p);
-	pack_end(&p);
+	(void)result_pack_until(&p, &kept_discard_result, nullptr, &position);
 	return 0;
 }

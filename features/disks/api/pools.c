@@ -37,44 +37,77 @@ static uint64_t count_used(struct api *api, node_id_t node, const char *pool)
 	return used;
 }
 
-static void pack_bytes(struct pack *p, const char *key, uint64_t bytes, bool is_known)
-{
-	pack_key(p, key);
-	if (is_known)
-		pack_u64(p, bytes);
-	else
-		pack_nil(p);
-}
+struct pool_row {
+	struct api *api;
+	node_id_t node;
+	const struct node_pool *pool;
+	const char *name, *state, *node_name;
+	bool has_size;
+	uint64_t used, free, replicas, errors;
+};
 
-/* The fields of an open map. */
-static void pack_pool(struct api *api, node_id_t node, const struct node_pool *pool, bool is_current, struct pack *p)
+static struct pool_row describe_pool(struct api *api, node_id_t node, const struct node_pool *pool, bool is_current)
 {
 	const struct engine_pool *r = &pool->report;
-	bool has_size = is_current && r->room > 0;
 
-	pack_kv_str(p, "name", pool_shown(r->name));
-	pack_kv_str(p, "state", is_current ? pool_state_name(r->state) : "unknown");
-	pack_bytes(p, "size_bytes", r->room, has_size);
-	pack_bytes(p, "used_bytes", count_used(api, node, r->name), has_size);
-	pack_bytes(p, "free_bytes", r->free < r->room ? r->free : r->room, has_size);
-	pack_kv_u64(p, "reserved_bytes", pool->promised);
+	return (struct pool_row){api,
+				 node,
+				 pool,
+				 pool_shown(r->name),
+				 is_current ? pool_state_name(r->state) : "unknown",
+				 .has_size = is_current && r->room > 0,
+				 .used = count_used(api, node, r->name),
+				 .free = r->free < r->room ? r->free : r->room};
 }
 
-static void pack_unused(struct api *api, node_id_t node, const char *pool, struct pack *p)
+static void put_unused(const void *row, struct result_out *out)
 {
+	const struct pool_row *r = row;
 	struct unused_files f;
 
-	pack_key(p, "unused");
-	pack_array(p);
-	for (size_t cursor = 0; import_next(api, node, &cursor, &f);) {
-		if (strcmp(f.pool, pool) != 0)
-			continue;
-		pack_map(p);
-		unused_files_pack(&f, p);
-		pack_end(p);
-	}
-	pack_end(p);
+	for (size_t cursor = 0; import_next(r->api, r->node, &cursor, &f);)
+		if (strcmp(f.pool, r->pool->report.name) == 0)
+			result_put_row(out, &f);
 }
+
+#define S struct pool_row
+static const struct result_key space_keys[] = {
+	{"name", RESULT_STRING, FROM(name), COLUMN(1, "POOL")},
+	{"state", RESULT_STRING, FROM(state), .values = "checking|ok|failing|unresponsive|unmounted|dead|unknown",
+	 COLUMN(3, "STATE")},
+	{"size_bytes", RESULT_INTEGER, VIA(pool, report.room), KNOWN(has_size), COLUMN(4, "SIZE", COLUMN_SIZE)},
+	{"used_bytes", RESULT_INTEGER, FROM(used), KNOWN(has_size), COLUMN(5, "USED", COLUMN_SIZE)},
+	{"free_bytes", RESULT_INTEGER, FROM(free), KNOWN(has_size)},
+	{"reserved_bytes", RESULT_INTEGER, VIA(pool, promised), .help = "the total size of its volumes",
+	 COLUMN(6, "RESERVED", COLUMN_SIZE)},
+	{0},
+};
+static const struct result space_result = {"PoolSpace", space_keys};
+
+static const struct result_key pool_keys[] = {
+	{"", RESULT_KEYS, .of = &space_result},
+	{"node", RESULT_STRING, FROM(node_name), COLUMN(2, "NODE")},
+	{"available_bytes", RESULT_INTEGER, VIA(pool, unpromised), KNOWN(has_size), .help = "for further volumes",
+	 COLUMN(7, "AVAILABLE", COLUMN_SIZE)},
+	{"replicas", RESULT_INTEGER, FROM(replicas), COLUMN(8, "REPLICAS")},
+	{"unused", RESULT_OBJECT | AS_LIST, .put = put_unused, .of = &unused_files_result},
+	{0},
+};
+static const struct result pool_result = {"Pool", pool_keys};
+
+static const struct result_key pool_health_keys[] = {
+	{"", RESULT_KEYS, .of = &space_result},
+	{"errors", RESULT_INTEGER, FROM(errors)},
+	{0},
+};
+static const struct result pool_health_result = {"PoolHealth", pool_health_keys};
+#undef S
+
+static const struct result_key pool_list_keys[] = {
+	{"pools", RESULT_OBJECT | AS_STREAM, .of = &pool_result},
+	{0},
+};
+const struct result pool_list_result = {"PoolList", pool_list_keys};
 
 static int compare_names(const void *a, const void *b)
 {
@@ -92,17 +125,14 @@ static void list_node(struct api *api, const struct store_node *node, const char
 		n++;
 	qsort(pools, n, sizeof *pools, compare_names);
 	for (const struct node_pool *pool = pools; pool < pools + n; pool++) {
-		bool is_current = s.heard && s.lease && s.info.has_engine;
+		struct pool_row row;
 
 		if (name && strcmp(name, pool_shown(pool->report.name)) != 0)
 			continue;
-		pack_map(p);
-		pack_pool(api, node->node, pool, is_current, p);
-		pack_kv_str(p, "node", node->name);
-		pack_bytes(p, "available_bytes", pool->unpromised, is_current && pool->report.room > 0);
-		pack_kv_u64(p, "replicas", count_replicas(api, node->node, pool->report.name));
-		pack_unused(api, node->node, pool->report.name, p);
-		pack_end(p);
+		row = describe_pool(api, node->node, pool, s.heard && s.lease && s.info.has_engine);
+		row.node_name = node->name;
+		row.replicas = count_replicas(api, node->node, pool->report.name);
+		result_pack(p, &pool_result, &row);
 	}
 }
 
@@ -121,18 +151,16 @@ static int answer(struct api *api, const char *name, struct pack *out, struct er
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
 	size_t n = store_hosts(api->store, nodes, NODES_MAX);
+	unsigned position = 0;
 
 	if (name && !exists(api, nodes, n, name)) {
 		free(nodes);
 		return err_set(e, PROTO_E_NOT_FOUND, "pool '%s' not found (kedge pool ls)", name);
 	}
-	pack_map(out);
-	pack_key(out, "pools");
-	pack_array(out);
+	(void)result_pack_until(out, &pool_list_result, nullptr, &position);
 	for (size_t i = 0; i < n; i++)
 		list_node(api, &nodes[i], name, out);
-	pack_end(out);
-	pack_end(out);
+	(void)result_pack_until(out, &pool_list_result, nullptr, &position);
 	free(nodes);
 	return 0;
 }
@@ -150,29 +178,44 @@ int pools_show(struct api *api, const struct msgpack_object *params, struct pack
 	return answer(api, name, out, e);
 }
 
-void pools_pack_own(struct api *api, struct pack *p)
+struct own_pools {
+	struct api *api;
+	uint64_t unused;
+	bool has_named;
+};
+
+static void put_named_pools(const void *own, struct result_out *out)
 {
+	struct api *api = ((const struct own_pools *)own)->api;
 	struct node_pool pool;
+
+	for (size_t i = 1; node_pool_at(api->node, api->self, i, &pool); i++) {
+		struct pool_row row = describe_pool(api, api->self, &pool, true);
+
+		row.errors = pool.report.identity ? error_counts_of(&disks_of(api)->own.errors, pool.report.name)
+						  : pool.report.errors;
+		result_put_row(out, &row);
+	}
+}
+
+#define S struct own_pools
+static const struct result_key own_pools_keys[] = {
+	{"unused_bytes", RESULT_INTEGER | OR_ABSENT, FROM(unused), .help = "in files that no volume uses"},
+	{"pools", RESULT_OBJECT | AS_LIST, .put = put_named_pools, WHEN(has_named), .of = &pool_health_result,
+	 .help = "without the default one"},
+	{0},
+};
+#undef S
+const struct result own_pools_result = {"OwnPools", own_pools_keys};
+
+void pools_put_own(struct api *api, struct result_out *out)
+{
+	struct own_pools own = {api, .has_named = node_told_pool(api->node, api->self, 0)};
 	struct unused_files f;
-	uint64_t unused = 0;
 
 	for (size_t cursor = 0; import_next(api, api->self, &cursor, &f);)
-		unused += f.allocated;
-	if (unused)
-		pack_kv_u64(p, "unused_bytes", unused);
-	if (!node_told_pool(api->node, api->self, 0))
-		return;
-	pack_key(p, "pools");
-	pack_array(p);
-	for (size_t i = 1; node_pool_at(api->node, api->self, i, &pool); i++) {
-		pack_map(p);
-		pack_pool(api, api->self, &pool, true, p);
-		pack_kv_u64(p, "errors",
-			    pool.report.identity ? error_counts_of(&disks_of(api)->own.errors, pool.report.name)
-						 : pool.report.errors);
-		pack_end(p);
-	}
-	pack_end(p);
+		own.unused += f.allocated;
+	result_put_row(out, &own);
 }
 
 void pools_visit(struct api *api, void (*visit)(void *ctx, const char *name, float share), void *ctx)

@@ -5,11 +5,13 @@
 
 #include "agent/api/feature.h"
 
+extern const struct result pool_list_result, own_pools_result;
+
 int pools_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int pools_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
-/* The keys `pools` and `unused_bytes` of this node's report, if it has named pools or unused files. */
-void pools_pack_own(struct api *api, struct pack *p);
+/* Put own_pools_result: the keys of this node's report, if it has named pools or unused files. */
+void pools_put_own(struct api *api, struct result_out *out);
 
 /* Each named pool of each node, with the used share of its space. */
 void pools_visit(struct api *api, void (*visit)(void *ctx, const char *name, float share), void *ctx);

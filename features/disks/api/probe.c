@@ -80,68 +80,91 @@ static void name_holders(const struct disk_devices *all, bool of_volumes, char r
 	buf_free(&text);
 }
 
-static void pack_text(struct pack *p, const char *key, const char *text)
+static void put_health(const void *row, struct result_out *out)
 {
-	pack_kv_str(p, key, text[0] ? text : NULL);
+	result_put_text(out, disk_state_names[((const struct disk_device *)row)->state]);
 }
 
-static void pack_reading(struct pack *p, const char *key, int64_t value)
+static void put_age(const void *row, struct result_out *out)
 {
-	pack_key(p, key);
-	if (value < 0)
-		pack_nil(p);
-	else
-		pack_u64(p, (uint64_t)value);
+	result_put_u64(out, (clock_boottime() - ((const struct disk_device *)row)->checked_at) / USEC_PER_SEC);
 }
 
-static void pack_device(const struct disk_device *d, struct pack *p)
+#define S struct disk_device
+static const struct result_key device_keys[] = {
+	{"name", RESULT_STRING, FROM(name), COLUMN(1, "DEVICE")},
+	{"model", RESULT_STRING | OR_NULL, FROM(model), COLUMN(2, "MODEL")},
+	{"serial", RESULT_STRING | OR_NULL, FROM(serial), COLUMN(3, "SERIAL")},
+	{"has_volumes", RESULT_BOOLEAN, FROM(has_volumes), COLUMN(4, "HOLDS", COLUMN_OWN)},
+	{"has_state", RESULT_BOOLEAN, FROM(has_state)},
+	{"health", RESULT_STRING, .put = put_health, .values = "unknown|ok|warning|degraded|failed",
+	 COLUMN(7, "HEALTH")},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem), COLUMN(9, "PROBLEM")},
+	{"failed_in", RESULT_STRING | OR_ABSENT, FROM(failed_in), .help = "the md array that has marked it as faulty"},
+	{"health_age_sec", RESULT_INTEGER, .put = put_age, KNOWN(checked_at), COLUMN(8, "AGE", COLUMN_OWN)},
+	{"temperature_celsius", RESULT_INTEGER | OR_UNKNOWN, FROM(readings[DISK_TEMPERATURE]),
+	 COLUMN(5, "TEMP", COLUMN_OWN)},
+	{"wear_percent", RESULT_INTEGER | OR_UNKNOWN, FROM(readings[DISK_WEAR_PERCENT]), COLUMN(6, "WEAR", COLUMN_OWN)},
+	{"bad_sectors", RESULT_INTEGER | OR_UNKNOWN, FROM(readings[DISK_BAD_SECTORS])},
+	{0},
+};
+#undef S
+static const struct result device_result = {"DiskHealth", device_keys};
+
+struct report_row {
+	const struct disks *d;
+	const struct probe *probe;
+	const struct disk_device *devices;
+	size_t n_devices;
+	char volumes_disk[REASON_BYTES_MAX], state_disk[REASON_BYTES_MAX];
+	bool has_recent_errors, is_failing, is_dead, is_unmounted, has_sync, is_slow, lacks_checksums, is_smart_stale;
+};
+
+static void put_pools(const void *row, struct result_out *out)
 {
-	pack_map(p);
-	pack_kv_str(p, "name", d->name);
-	pack_text(p, "model", d->model);
-	pack_text(p, "serial", d->serial);
-	pack_kv_bool(p, "has_volumes", d->has_volumes);
-	pack_kv_bool(p, "has_state", d->has_state);
-	pack_kv_str(p, "health", disk_state_names[d->state]);
-	pack_text(p, "problem", d->problem);
-	if (d->failed_in[0])
-		pack_kv_str(p, "failed_in", d->failed_in);
-	pack_reading(p, "health_age_sec",
-		     d->checked_at ? (int64_t)((clock_boottime() - d->checked_at) / USEC_PER_SEC) : -1);
-	for (int i = 0; i < DISK_READINGS; i++)
-		pack_reading(p, disk_reading_names[i], d->readings[i]);
-	pack_end(p);
+	pools_put_own(((const struct report_row *)row)->probe->api, out);
 }
 
-static void pack_report(const struct disks *d, const struct probe *probe, usec_t now, struct pack *p)
-{
-	bool has_sync = d->own.sync_at && now - d->own.sync_at < SYNC_AGE_MAX;
-	bool is_dead = node_own_info(probe->api->node)->disk_is_dead;
-	const struct disk_errors *errors = &d->own.errors.v[0].errors;
-	char holders[REASON_BYTES_MAX];
+#define S struct report_row
+static const struct result_key node_disks_keys[] = {
+	{"volumes_disk", RESULT_STRING | OR_NULL, FROM(volumes_disk)},
+	{"state_disk", RESULT_STRING | OR_NULL, FROM(state_disk)},
+	{"errors", RESULT_INTEGER, VIA(d, own.errors.v[0].errors.count), .help = "in the default pool"},
+	{"has_recent_errors", RESULT_BOOLEAN, FROM(has_recent_errors)},
+	{"is_failing", RESULT_BOOLEAN, FROM(is_failing)},
+	{"is_dead", RESULT_BOOLEAN, FROM(is_dead)},
+	{"is_unmounted", RESULT_BOOLEAN, FROM(is_unmounted)},
+	{"sync_us", RESULT_INTEGER, VIA(d, own.sync), KNOWN(has_sync)},
+	{"is_slow", RESULT_BOOLEAN, FROM(is_slow)},
+	{"unchecked_bytes", RESULT_INTEGER, VIA(probe, engine.unchecked), .help = "without checksums"},
+	{"lacks_checksums", RESULT_BOOLEAN, FROM(lacks_checksums)},
+	{"is_smart_stale", RESULT_BOOLEAN, FROM(is_smart_stale)},
+	{"", RESULT_KEYS, .put = put_pools, .of = &own_pools_result},
+	{"devices", RESULT_OBJECT | AS_LIST, EACH_BEHIND(devices, n_devices), .of = &device_result},
+	{0},
+};
+#undef S
+const struct result node_disks_result = {"NodeDisks", node_disks_keys};
 
-	pack_map(p);
-	name_holders(&probe->devices, true, holders);
-	pack_text(p, "volumes_disk", holders);
-	name_holders(&probe->devices, false, holders);
-	pack_text(p, "state_disk", holders);
-	pack_kv_u64(p, "errors", errors->count);
-	pack_kv_bool(p, "has_recent_errors", disk_errors_are_recent(errors, clock_wall() / USEC_PER_SEC));
-	pack_kv_bool(p, "is_failing", d->is_failing || is_dead);
-	pack_kv_bool(p, "is_dead", is_dead);
-	pack_kv_bool(p, "is_unmounted", node_default_is_unmounted(probe->api->node, probe->api->self));
-	pack_reading(p, "sync_us", has_sync ? (int64_t)d->own.sync : -1);
-	pack_kv_bool(p, "is_slow", has_sync && d->own.slow_syncs >= SLOW_SYNCS);
-	pack_kv_u64(p, "unchecked_bytes", probe->engine.unchecked);
-	pack_kv_bool(p, "lacks_checksums", now - d->own.progress_at > STALL_MAX);
-	pack_kv_bool(p, "is_smart_stale", probe->is_smart_stale && now - d->own.opened_at > STALL_MAX);
-	pools_pack_own(probe->api, p);
-	pack_key(p, "devices");
-	pack_array(p);
-	for (size_t i = 0; i < probe->devices.n; i++)
-		pack_device(&probe->devices.v[i], p);
-	pack_end(p);
-	pack_end(p);
+static void encode_report(const struct disks *d, const struct probe *probe, usec_t now, struct buf *ret)
+{
+	struct report_row row = {
+		d,
+		probe,
+		probe->devices.v,
+		probe->devices.n,
+		.has_recent_errors = disk_errors_are_recent(&d->own.errors.v[0].errors, clock_wall() / USEC_PER_SEC),
+		.is_dead = node_own_info(probe->api->node)->disk_is_dead,
+		.is_unmounted = node_default_is_unmounted(probe->api->node, probe->api->self),
+		.has_sync = d->own.sync_at &&
+			    now - d->own.sync_at<SYNC_AGE_MAX, .lacks_checksums = now - d->own.progress_at> STALL_MAX,
+		.is_smart_stale = probe->is_smart_stale && now - d->own.opened_at > STALL_MAX};
+
+	row.is_failing = d->is_failing || row.is_dead;
+	row.is_slow = row.has_sync && d->own.slow_syncs >= SLOW_SYNCS;
+	name_holders(&probe->devices, true, row.volumes_disk);
+	name_holders(&probe->devices, false, row.state_disk);
+	result_encode(&node_disks_result, &row, ret);
 }
 
 /* ---- on the service loop ---- */
@@ -192,7 +215,7 @@ static void probe_done(uv_work_t *work, int)
 		core_take_volumes_health(p->api->core, &p->engine);
 		account(d, &p->engine, now);
 		judge(p->api);
-		pack_report(d, p, now, &(struct pack){.out = &report});
+		encode_report(d, p, now, &report);
 		disks_publish(p->api, &report);
 	}
 	buf_free(&report);

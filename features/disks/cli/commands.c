@@ -2,17 +2,22 @@
  * `kedge node disks`. */
 #include "cli/feature.h"
 #include "cli/cluster/placement.h"
+#include "cli/output/result_table.h"
 #include "features/disks/cli/pools.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-static void add_reading(struct table *t, const struct msgpack_object *device, const char *key, const char *unit)
+static void add_own_cell(struct table *t, const char *key, const struct msgpack_object *device)
 {
+	static const char *const holds[] = {"-", "state", "volumes", "volumes, state"};
+	const char *unit = strcmp(key, "wear_percent") == 0 ? "%" : strcmp(key, "health_age_sec") == 0 ? " s" : " C";
 	uint64_t value;
 
-	if (unpack_u64(unpack_key(device, key), &value))
+	if (strcmp(key, "has_volumes") == 0)
+		table_cell(t, "%s", holds[2 * flag_of(device, key) + flag_of(device, "has_state")]);
+	else if (unpack_u64(unpack_key(device, key), &value))
 		table_cell(t, "%" PRIu64 "%s", value, unit);
 	else
 		table_cell(t, "-");
@@ -34,28 +39,9 @@ static void print_errors_of_pools(const struct msgpack_object *pools)
 
 static void print_report(const struct msgpack_object *report)
 {
-	static const char *const titles[] = {"DEVICE", "MODEL",  "SERIAL", "HOLDS",  "TEMP",
-					     "WEAR",   "HEALTH", "AGE",    "PROBLEM"};
-	static const char *const holds[] = {"-", "state", "volumes", "volumes, state"};
-	const struct msgpack_object *devices = unpack_key(report, "devices");
 	uint64_t unchecked = number_of(report, "unchecked_bytes");
-	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(devices); i++) {
-		const struct msgpack_object *device = unpack_at(devices, i);
-
-		table_text_cell(&t, device, "name");
-		table_text_cell(&t, device, "model");
-		table_text_cell(&t, device, "serial");
-		table_cell(&t, "%s", holds[2 * flag_of(device, "has_volumes") + flag_of(device, "has_state")]);
-		add_reading(&t, device, "temperature_celsius", " C");
-		add_reading(&t, device, "wear_percent", "%");
-		table_text_cell(&t, device, "health");
-		add_reading(&t, device, "health_age_sec", " s");
-		table_text_cell(&t, device, "problem");
-	}
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"devices", "DiskHealth", .add_own_cell = add_own_cell}, report);
 	(void)printf("\nerrors in replicas: %" PRIu64 "%s\n", number_of(report, "errors"),
 		     flag_of(report, "is_failing") ? " (the disk keeps failing)" : "");
 	print_errors_of_pools(unpack_key(report, "pools"));

@@ -3,66 +3,26 @@
 #include "features/disks/cli/pools.h"
 
 #include "cli/cluster/placement.h"
-#include "cli/arguments/size.h"
+#include "cli/output/result_table.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
-static void add_size(struct table *t, const struct msgpack_object *pool, const char *key)
+static void add_content(struct table *t, const char *key, const struct msgpack_object *files)
 {
-	char text[32] = "-";
-	uint64_t bytes;
-
-	if (unpack_u64(unpack_key(pool, key), &bytes))
-		size_format(bytes, text, sizeof text);
-	table_cell(t, "%s", text);
-}
-
-static void print_pools(const struct msgpack_object *pools)
-{
-	static const char *const titles[] = {"POOL", "NODE",     "STATE",     "SIZE",
-					     "USED", "RESERVED", "AVAILABLE", "REPLICAS"};
-	const struct msgpack_object *pool;
 	char text[NAME_BYTES_MAX];
-	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (pool = unpack_at(pools, i)); i++) {
-		table_cell(&t, "%s", text_of(pool, "name", text, sizeof text));
-		table_cell(&t, "%s", text_of(pool, "node", text, sizeof text));
-		table_cell(&t, "%s", text_of(pool, "state", text, sizeof text));
-		add_size(&t, pool, "size_bytes");
-		add_size(&t, pool, "used_bytes");
-		add_size(&t, pool, "reserved_bytes");
-		add_size(&t, pool, "available_bytes");
-		table_cell(&t, "%" PRIu64, number_of(pool, "replicas"));
-	}
-	table_print(&t, "");
+	table_cell(t, "%s%s", text_of(files, key, text, sizeof text),
+		   flag_of(files, "is_set_aside") ? ", set aside" : "");
 }
 
 static void print_unused(const struct msgpack_object *pool)
 {
-	static const char *const titles[] = {"ID", "CONTENT", "VOLUME", "VM", "FROM", "SIZE", "USED", "WRITTEN"};
-	const struct msgpack_object *unused = unpack_key(pool, "unused"), *f;
-	char text[NAME_BYTES_MAX];
-	struct table t;
+	char node[NAME_BYTES_MAX];
 
-	if (unpack_count(unused) == 0)
+	if (unpack_count(unpack_key(pool, "unused")) == 0)
 		return;
-	(void)printf("\nunused files on %s:\n", text_of(pool, "node", text, sizeof text));
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (f = unpack_at(unused, i)); i++) {
-		table_text_cell(&t, f, "id");
-		table_cell(&t, "%s%s", text_of(f, "content", text, sizeof text),
-			   flag_of(f, "is_set_aside") ? ", set aside" : "");
-		table_text_cell(&t, f, "volume");
-		table_text_cell(&t, f, "vm");
-		table_text_cell(&t, f, "from_node");
-		add_size(&t, f, "size_bytes");
-		add_size(&t, f, "used_bytes");
-		table_text_cell(&t, f, "written");
-	}
-	table_print(&t, "");
+	(void)printf("\nunused files on %s:\n", text_of(pool, "node", node, sizeof node));
+	(void)result_view_print(&(struct result_view){"unused", "UnusedFiles", .add_own_cell = add_content}, pool);
 }
 
 static int ask(const struct args *args, const char *method, struct err *e)
@@ -71,7 +31,7 @@ static int ask(const struct args *args, const char *method, struct err *e)
 	int rc = ask_and_maybe_print(args, method, &answer, e);
 
 	if (rc > 0)
-		print_pools(unpack_key(answer.result, "pools"));
+		(void)result_view_print(&(struct result_view){"pools", .result = "Pool"}, answer.result);
 	for (size_t i = 0; rc > 0 && args->n_words && i < unpack_count(unpack_key(answer.result, "pools")); i++)
 		print_unused(unpack_at(unpack_key(answer.result, "pools"), i));
 	rpc_free(&answer);

@@ -5,7 +5,7 @@
 #include "cli/objects/apply_outcome.h"
 #include "cli/client/follow.h"
 #include "cli/cluster/placement.h"
-#include "cli/arguments/size.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 
@@ -21,29 +21,14 @@ static bool has_text(const struct msgpack_object *map, const char *key, const ch
 
 static void print_disks(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"DEVICE", "ID", "SIZE", "MODEL", "SERIAL", "CONTENT", "LABEL", "USE"};
-	const struct msgpack_object *change = unpack_key(result, "change"), *disk;
-	char text[CELL_BYTES];
-	struct table t;
+	const struct msgpack_object *change = unpack_key(result, "change");
+	char pool[NAME_BYTES_MAX];
 
-	if (has_text(change, "state", "running")) {
+	if (has_text(change, "state", "running"))
 		(void)printf("pool %s is being set up; the disks are listed after that\n",
-			     text_of(change, "pool", text, sizeof text));
-		return;
-	}
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (disk = unpack_at(unpack_key(result, "disks"), i)); i++) {
-		table_text_cell(&t, disk, "name");
-		table_text_cell(&t, disk, "id");
-		size_format(number_of(disk, "size_bytes"), text, sizeof text);
-		table_cell(&t, "%s", text);
-		table_text_cell(&t, disk, "model");
-		table_text_cell(&t, disk, "serial");
-		table_text_cell(&t, disk, "content");
-		table_text_cell(&t, disk, "label");
-		table_text_cell(&t, disk, "use");
-	}
-	table_print(&t, "");
+			     text_of(change, "pool", pool, sizeof pool));
+	else
+		(void)result_view_print(&(struct result_view){"disks", .result = "BlockDevice"}, result);
 }
 
 int command_pool_disks(const struct args *args, struct err *e)

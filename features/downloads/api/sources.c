@@ -196,16 +196,31 @@ static struct finding examine_stored(struct api *api, const char *name)
 	return f;
 }
 
+struct status_row {
+	const struct store_job *job;
+	const char *state, *text;
+	bool has_error, has_reason;
+};
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "ready|pending|downloading|failed"},
+	{"job", RESULT_STRING | OR_NULL, VIA(job, id)},
+	{"error", RESULT_STRING | OR_NULL, FROM(text), WHEN(has_error), .help = "if it has failed"},
+	{"reason", RESULT_STRING | OR_NULL, FROM(text), WHEN(has_reason), .help = "in the other states"},
+	{0},
+};
+#undef S
+static const struct result status_result = {"ImageSourceStatus", status_keys};
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	static const char *const states[] = {"ready", "pending", "downloading", "failed"};
 	struct finding f = examine_stored(api, name);
 
-	pack_map(p);
-	pack_kv_str(p, "state", states[f.state]);
-	pack_kv_str(p, "job", f.job ? f.job->id : NULL);
-	pack_kv_str(p, f.state == SOURCE_FAILED ? "error" : "reason", f.text[0] ? f.text : NULL);
-	pack_end(p);
+	result_pack(p, &status_result,
+		    &(struct status_row){f.job, states[f.state], f.text, f.state == SOURCE_FAILED,
+					 f.state != SOURCE_FAILED});
 }
 
 static void find_readiness(struct api *api, const char *name, struct readiness *ret)
@@ -252,7 +267,8 @@ static const struct kind_ops source_ops = {.kind = &image_source_kind,
 					   .release = release,
 					   .deletion_effects = add_effects,
 					   .readiness = find_readiness,
-					   .status = pack_status};
+					   .status = pack_status,
+					   .status_result = &status_result};
 
 /* ---- the controller ---- */
 

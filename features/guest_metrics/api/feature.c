@@ -10,7 +10,8 @@ static const struct param params_inside[] = {
 
 static const struct method methods[] = {
 	{"vm.inside", METHOD_GUEST, VERB_READ, "vm", params_inside, .is_strict = true, .scope = SCOPE_NAMED,
-	 .local = method_vm_inside, .summary = "Read the guest's operating system, memory and file systems"},
+	 .local = method_vm_inside, .summary = "Read the guest's operating system, memory and file systems",
+	 .result = &vm_inside_result},
 	{0},
 };
 

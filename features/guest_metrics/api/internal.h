@@ -82,6 +82,8 @@ void samples_free(struct api *api);
 
 /* ---- sampler.c ---- */
 
+extern const struct result vm_inside_result;
+
 bool guest_metrics_step(struct api *api);
 void guest_metrics_close(struct api *api);
 void method_vm_inside(struct api *api, struct request *r);

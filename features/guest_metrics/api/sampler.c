@@ -194,22 +194,35 @@ static void finish(struct api *api, const struct probe *p, usec_t now)
 
 /* ---- requests ---- */
 
+struct inside_row {
+	usec_t time;
+	struct guest_sample sample;
+};
+
+#define S struct inside_row
+static const struct result_key vm_inside_keys[] = {
+	{"time", RESULT_TIME | OR_NULL, FROM(time), .help = "of the sample"},
+	{"", RESULT_KEYS, FROM(sample), .of = &sample_result},
+	{0},
+};
+#undef S
+const struct result vm_inside_result = {"VmInside", vm_inside_keys};
+
 static void respond(struct api *api, struct request *r, const struct store_vm *vm)
 {
 	const struct guest_sample *sample = vm ? guest_metrics_sample(api, vm) : NULL;
 	bool may_see_console =
 		vm && scope_check(api, &r->who, VERB_OPERATE, "vm", vm->spec.name, &(struct err){0}) == 0;
 	struct buf result = {0};
-	struct pack p = {.out = &result};
-	char time[32];
+	struct inside_row row = {0};
 
 	if (sample)
-		clock_format(clock_cluster() - (clock_boottime() - samples_find(api, vm->spec.uuid, true)->sampled),
-			     time, sizeof time);
-	pack_map(&p);
-	pack_kv_str(&p, "time", sample ? time : NULL);
-	sample_pack(sample ? sample : &(const struct guest_sample){0}, may_see_console, &p);
-	pack_end(&p);
+		row = (struct inside_row){clock_cluster() -
+						  (clock_boottime() - samples_find(api, vm->spec.uuid, true)->sampled),
+					  *sample};
+	if (!may_see_console)
+		row.sample.console[0] = '\0';
+	result_encode(&vm_inside_result, &row, &result);
 	ctl_answer(r, 0, NULL, &result);
 	buf_free(&result);
 }

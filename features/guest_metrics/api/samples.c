@@ -77,11 +77,8 @@ void samples_publish(struct api *api, const char *uuid, const struct guest_sampl
 {
 	struct peer_guest_sample message = {0};
 	struct buf packed = {0}, frame = {0};
-	struct pack p = {.out = &packed};
 
-	pack_map(&p);
-	sample_pack(sample, true, &p);
-	pack_end(&p);
+	result_encode(&sample_result, sample, &packed);
 	text_fit(message.uuid, sizeof message.uuid, uuid);
 	message.sample = (struct message_bin){packed.data, packed.len};
 	message_encode(&sample_type, &message, &frame);

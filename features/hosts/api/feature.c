@@ -6,6 +6,7 @@
 #include "agent/api/requests/params.h"
 #include "agent/devices/devices.h"
 #include "agent/service/service.h"
+#include "features/hosts/api/results.h"
 #include "features/updates/api/updates.h"
 
 #include <jansson.h>
@@ -58,8 +59,9 @@ static void done_cb(uv_work_t *work, int)
 					  "node logs`");
 
 	if (rc < 0)
-		(void)err_wrap(&e, rc, "node %s", c->api->name);
-	ctl_answer(c->request, rc, e.text, rc < 0 ? NULL : &result);
+		ctl_fail_with(c->request, err_wrap(&e, rc, "node %s", c->api->name), e.text, &e.keys);
+	else
+		ctl_answer(c->request, 0, nullptr, &result);
 	--*(unsigned *)feature_state(c->api, hosts_feature);
 	(void)close(c->fd);
 	buf_free(&c->response);
@@ -94,6 +96,17 @@ static void begin(const struct call *call, const char *line, const struct buf *b
 
 /* ---- disks ---- */
 
+static int read_refusal(const struct msgpack_object *response, int code, const char *text, struct err *e)
+{
+	uint64_t advice_bytes = 0;
+
+	(void)err_set(e, code, "%s", text);
+	(void)unpack_str(unpack_key(response, "consent"), e->keys.remedy.param, sizeof e->keys.remedy.param);
+	(void)unpack_u64(unpack_key(response, "advice_bytes"), &advice_bytes);
+	e->keys.advice_bytes = (uint32_t)advice_bytes;
+	return code;
+}
+
 static int conclude_disks(const struct buf *response, struct buf *ret, struct err *e)
 {
 	char text[sizeof e->text];
@@ -105,7 +118,7 @@ static int conclude_disks(const struct buf *response, struct buf *ret, struct er
 		rc = err_set(e, PROTO_E_INTERNAL, "kedge-disks sent a malformed response");
 	else if (unpack_i64(unpack_key(u.root, "status"), &code) &&
 		 unpack_str(unpack_key(u.root, "refusal"), text, sizeof text))
-		rc = err_set(e, (int)code, "%s", text);
+		rc = read_refusal(u.root, (int)code, text, e);
 	else
 		unpack_copy(u.root, ret);
 	unpack_free(&u);
@@ -176,25 +189,60 @@ static void method_mount_pool(struct api *api, struct request *r)
 
 /* ---- the self-test ---- */
 
-static void pack_checks(const json_t *checks, struct pack *p)
-{
-	static const char *const keys[] = {"node", "check", "result", "detail", "remedy"};
+struct check_row {
+	const char *node, *check, *result, *detail, *remedy;
+};
 
-	pack_array(p);
-	for (size_t i = 0; i < json_array_size(checks); i++) {
-		pack_map(p);
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			pack_kv_str(p, keys[k], json_string_value(json_object_get(json_array_get(checks, i), keys[k])));
-		pack_end(p);
-	}
-	pack_end(p);
+#define S struct check_row
+static const struct result_key check_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"check", RESULT_STRING, FROM(check)},
+	{"result", RESULT_STRING, FROM(result), .values = "ok|unknown|warning|failed"},
+	{"detail", RESULT_STRING, FROM(detail)},
+	{"remedy", RESULT_STRING | OR_NULL, FROM(remedy)},
+	{0},
+};
+#undef S
+static const struct result check_result = {"SelftestFinding", check_keys};
+
+struct selftest_row {
+	const char *state, *output;
+	usec_t finished;
+	bool has_failed;
+	const json_t *checks;
+};
+
+static const char *get_text(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
 }
+
+static void put_checks(const void *row, struct result_out *out)
+{
+	const json_t *checks = ((const struct selftest_row *)row)->checks, *c;
+
+	for (size_t i = 0; (c = json_array_get(checks, i)); i++)
+		result_put_row(out,
+			       &(struct check_row){get_text(c, "node"), get_text(c, "check"), get_text(c, "result"),
+						   get_text(c, "detail"), get_text(c, "remedy")});
+}
+
+#define S struct selftest_row
+static const struct result_key selftest_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "none|running|done|failed"},
+	{"finished", RESULT_TIME | OR_NULL, FROM(finished)},
+	{"error", RESULT_STRING, FROM(output), KNOWN(has_failed)},
+	{"checks", RESULT_OBJECT | AS_LIST, .put = put_checks, .of = &check_result},
+	{0},
+};
+#undef S
+static const struct result selftest_result = {"SelftestReport", selftest_keys};
 
 /* "running", "none", or a line with the time at which `kedge selftest --json` ended, and then its output. */
 static int conclude_selftest(const struct buf *response, struct buf *ret, struct err *)
 {
-	char *text = xcalloc(1, response->len + 1), *output, finished[32];
-	struct pack p = {.out = ret};
+	char *text = xcalloc(1, response->len + 1), *output;
+	const char *state;
 	json_t *report, *checks;
 	uint64_t seconds;
 
@@ -203,14 +251,11 @@ static int conclude_selftest(const struct buf *response, struct buf *ret, struct
 	seconds = strtoull(text, &output, 10);
 	report = json_loads(output, JSON_DISABLE_EOF_CHECK, NULL);
 	checks = json_object_get(report, "checks");
-	clock_format(seconds * USEC_PER_SEC, finished, sizeof finished);
-	pack_map(&p);
-	pack_kv_str(&p, "state", text[0] == 'r' ? "running" : !seconds ? "none" : checks ? "done" : "failed");
-	pack_kv_str(&p, "finished", seconds ? finished : NULL);
-	pack_kv_str(&p, "error", seconds && !checks ? output + strspn(output, "\n") : NULL);
-	pack_key(&p, "checks");
-	pack_checks(checks, &p);
-	pack_end(&p);
+	state = text[0] == 'r' ? "running" : !seconds ? "none" : checks ? "done" : "failed";
+	result_encode(&selftest_result,
+		      &(struct selftest_row){state, output + strspn(output, "\n"), seconds * USEC_PER_SEC,
+					     seconds && !checks, checks},
+		      ret);
 	json_decref(report);
 	free(text);
 	return 0;
@@ -250,19 +295,24 @@ static const struct param params_mount[] = {
 
 static const struct method methods[] = {
 	{"node.block_devices", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true,
-	 .local = method_list_disks, .summary = "List the node's disks, their content and their use"},
+	 .local = method_list_disks, .summary = "List the node's disks, their content and their use",
+	 .result = &block_list_result},
 	{"node.create_pool", METHOD_NODE, VERB_ADMINISTER, "node", params_create, .is_strict = true,
-	 .local = method_create_pool, .summary = "Format one of the node's disks as a storage pool"},
+	 .local = method_create_pool, .summary = "Format one of the node's disks as a storage pool",
+	 .result = &disk_change_result},
 	{DRY_RUN "node.create_pool", METHOD_NODE, VERB_ADMINISTER, "node", params_create, .is_strict = true,
 	 .local = method_create_pool},
 	{"node.mount_pool", METHOD_NODE, VERB_ADMINISTER, "node", params_mount, .is_strict = true,
-	 .local = method_mount_pool, .summary = "Mount the storage pool on one of the node's disks"},
+	 .local = method_mount_pool, .summary = "Mount the storage pool on one of the node's disks",
+	 .result = &disk_change_result},
 	{DRY_RUN "node.mount_pool", METHOD_NODE, VERB_ADMINISTER, "node", params_mount, .is_strict = true,
 	 .local = method_mount_pool},
 	{"node.start_selftest", METHOD_NODE, VERB_ADMINISTER, "node", params_node, .is_strict = true,
-	 .local = method_start_selftest, .summary = "Start the node's self-test, including its trial VM"},
+	 .local = method_start_selftest, .summary = "Start the node's self-test, including its trial VM",
+	 .result = &selftest_result},
 	{"node.last_selftest", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true,
-	 .local = method_last_selftest, .summary = "Read the report of the self-test that was started last"},
+	 .local = method_last_selftest, .summary = "Read the report of the self-test that was started last",
+	 .result = &selftest_result},
 	{0},
 };
 

@@ -56,10 +56,9 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 	return 0;
 }
 
-static void pack_seconds(struct pack *p, const char *key, usec_t span)
+static double to_seconds(usec_t span)
 {
-	pack_key(p, key);
-	pack_double(p, round((double)span / (double)USEC_PER_MS) / 1000);
+	return round((double)span / (double)USEC_PER_MS) / 1000;
 }
 
 static int compare_uuids(const void *left, const void *right)
@@ -70,60 +69,106 @@ static int compare_uuids(const void *left, const void *right)
 	return order ? order : (a->id > b->id) - (a->id < b->id);
 }
 
-/* What users and maintenance windows have said about the month's interruptions. */
-static void pack_notes(struct api *api, const struct availability_query *q, const char *uuid, uint32_t month,
-		       struct pack *p)
+struct noted_row {
+	const struct interruption *i;
+	struct interruption_note note;
+	double duration;
+};
+
+#define S struct noted_row
+static const struct result_key noted_keys[] = {
+	{"incident", RESULT_INTEGER, VIA(i, incident)},
+	{"planned", RESULT_BOOLEAN, VIA(i, is_marked)},
+	{"duration_sec", RESULT_NUMBER, FROM(duration), .help = "within the month"},
+	{"note", RESULT_OBJECT, FROM(note), .of = &incident_note_result},
+	{0},
+};
+#undef S
+static const struct result noted_result = {"NotedInterruption", noted_keys};
+
+struct month_row {
+	const struct guest_record *guest;
+	char month[32];
+	bool meets_target;
+	uint64_t interruptions;
+	double availability, downtime, expected, planned, stopped, marked;
+	const struct noted_row *notes;
+	size_t n_notes;
+};
+
+#define S struct month_row
+static const struct result_key month_keys[] = {
+	{"vm", RESULT_STRING, VIA(guest, vm)},
+	{"uuid", RESULT_STRING, VIA(guest, uuid)},
+	{"project", RESULT_STRING, VIA(guest, project)},
+	{"deleted", RESULT_BOOLEAN, VIA(guest, deleted)},
+	{"month", RESULT_STRING, FROM(month), .help = "YYYY-MM in UTC"},
+	{"availability", RESULT_NUMBER, FROM(availability), .help = "in percent"},
+	{"meets_target", RESULT_BOOLEAN, FROM(meets_target)},
+	{"interruptions", RESULT_INTEGER, FROM(interruptions)},
+	{"downtime_sec", RESULT_NUMBER, FROM(downtime)},
+	{"expected_sec", RESULT_NUMBER, FROM(expected)},
+	{"planned_sec", RESULT_NUMBER, FROM(planned)},
+	{"stopped_sec", RESULT_NUMBER, FROM(stopped)},
+	{"notes", RESULT_OBJECT | AS_LIST, EACH_BEHIND(notes, n_notes), .of = &noted_result},
+	{"marked_planned_sec", RESULT_NUMBER, FROM(marked)},
+	{0},
+};
+#undef S
+static const struct result month_result = {"MonthlyAvailability", month_keys};
+
+#define S struct availability_query
+static const struct result_key availability_keys[] = {
+	{"target", RESULT_NUMBER, FROM(target), .help = "in percent"},
+	{"rows", RESULT_OBJECT | AS_STREAM, .of = &month_result},
+	{0},
+};
+#undef S
+const struct result availability_result = {"AvailabilityReport", availability_keys};
+
+/* Appends what users and maintenance windows have said about the month's interruptions. Returns the time that they have
+ * marked as planned. */
+static usec_t list_notes(struct api *api, const struct availability_query *q, const char *uuid, uint32_t month,
+			 struct buf *ret)
 {
 	usec_t first = month_start(month), end = month_start(month + 1), marked = 0;
-	struct interruption_note note;
 
-	pack_key(p, "notes");
-	pack_array(p);
 	for (size_t at = 0; at < q->n_noted && strcmp(q->noted[at].uuid, uuid) <= 0; at++) {
 		const struct interruption *i = &q->noted[at];
 		usec_t ended = i->end == END_OPEN ? q->now : i->ended, part = time_overlap(i->began, ended, first, end);
+		struct noted_row row = {i, .duration = to_seconds(part)};
 
 		if (strcmp(i->uuid, uuid) != 0 || ended < first || i->began >= end ||
-		    !store_interruption_note(api->store, i->id, &note))
+		    !store_interruption_note(api->store, i->id, &row.note))
 			continue;
 		marked += i->is_marked ? part : 0;
-		pack_map(p);
-		pack_kv_u64(p, "incident", i->incident);
-		pack_kv_bool(p, "planned", i->is_marked);
-		pack_seconds(p, "duration_sec", part);
-		pack_key(p, "note");
-		incident_pack_note(&note, p);
-		pack_end(p);
+		buf_append(ret, &row, sizeof row);
 	}
-	pack_end(p);
-	pack_seconds(p, "marked_planned_sec", marked);
+	return marked;
 }
 
 static void pack_row(struct api *api, const struct availability_query *q, const struct guest_record *guest,
 		     uint32_t month, struct pack *p)
 {
 	struct downtime d = store_downtime(api->store, guest, month, q->now);
-	char text[32];
+	struct month_row row = {guest,
+				.meets_target = availability_of(&d) >= q->target,
+				.interruptions = d.interruptions,
+				.availability = availability_of(&d),
+				.downtime = to_seconds(d.unplanned),
+				.expected = to_seconds(d.expected),
+				.planned = to_seconds(d.planned),
+				.stopped = to_seconds(d.stopped)};
+	struct buf notes = {0};
 
 	if (d.expected == 0)
 		return;
-	pack_map(p);
-	pack_kv_str(p, "vm", guest->vm);
-	pack_kv_str(p, "uuid", guest->uuid);
-	pack_kv_str(p, "project", guest->project);
-	pack_kv_bool(p, "deleted", guest->deleted != 0);
-	(void)date_format(month_start(month), "%Y-%m", text, sizeof text);
-	pack_kv_str(p, "month", text);
-	pack_key(p, "availability");
-	pack_double(p, availability_of(&d));
-	pack_kv_bool(p, "meets_target", availability_of(&d) >= q->target);
-	pack_kv_u64(p, "interruptions", d.interruptions);
-	pack_seconds(p, "downtime_sec", d.unplanned);
-	pack_seconds(p, "expected_sec", d.expected);
-	pack_seconds(p, "planned_sec", d.planned);
-	pack_seconds(p, "stopped_sec", d.stopped);
-	pack_notes(api, q, guest->uuid, month, p);
-	pack_end(p);
+	(void)date_format(month_start(month), "%Y-%m", row.month, sizeof row.month);
+	row.marked = to_seconds(list_notes(api, q, guest->uuid, month, &notes));
+	row.notes = (const void *)notes.data;
+	row.n_notes = notes.len / sizeof *row.notes;
+	result_pack(p, &month_result, &row);
+	buf_free(&notes);
 }
 
 int method_availability(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
@@ -131,6 +176,7 @@ int method_availability(struct api *api, const struct msgpack_object *params, st
 	struct availability_query q = {.now = clock_cluster()};
 	struct project_set projects;
 	struct guest_record *all;
+	unsigned position = 0;
 
 	if (read_query(api, params, &q, e) < 0)
 		return e->code;
@@ -138,18 +184,13 @@ int method_availability(struct api *api, const struct msgpack_object *params, st
 	q.n_noted = store_noted_interruptions(api->store, &q.noted);
 	if (q.n_noted > 0)
 		qsort(q.noted, q.n_noted, sizeof *q.noted, compare_uuids);
-	pack_map(out);
-	pack_key(out, "target");
-	pack_double(out, q.target);
-	pack_key(out, "rows");
-	pack_array(out);
+	(void)result_pack_until(out, &availability_result, &q, &position);
 	for (size_t i = 0, n = store_guests(api->store, &all); i < n; i++)
 		if (project_set_has(&projects, all[i].project) && (!q.uuid[0] || strcmp(q.uuid, all[i].uuid) == 0))
 			for (uint32_t month = q.last + 1; month-- > q.first;)
 				pack_row(api, &q, &all[i], month, out);
 	free(all);
 	free(q.noted);
-	pack_end(out);
-	pack_end(out);
+	(void)result_pack_until(out, &availability_result, &q, &position);
 	return 0;
 }

@@ -3,6 +3,7 @@
 #include "features/incidents/api/incidents.h"
 
 #include "agent/api/objects/observations.h"
+#include "features/incidents/incident.h"
 
 #include <stdlib.h>
 
@@ -38,15 +39,17 @@ static const struct param params_availability[] = {
 
 static const struct method methods[] = {
 	{"incident.list", METHOD_READ, VERB_READ, "event", params_incidents, .is_strict = true, .scope = SCOPE_FILTERED,
-	 .read = method_incident_list, .route = "GET /v1/incidents", .summary = "List what has interrupted guests"},
+	 .read = method_incident_list, .route = "GET /v1/incidents", .summary = "List what has interrupted guests",
+	 .result = &incident_list_result},
 	{"incident.show", METHOD_READ, VERB_READ, "event", params_show, .is_strict = true, .scope = SCOPE_FILTERED,
-	 .read = method_incident_show, .summary = "Read the interruptions and the timeline of an incident"},
+	 .read = method_incident_show, .summary = "Read the interruptions and the timeline of an incident",
+	 .result = &incident_report_result},
 	{"incident.annotate", METHOD_DERIVED, VERB_OPERATE, "alert", params_annotate, .is_strict = true,
 	 .scope = SCOPE_FILTERED, .change = method_incident_annotate,
 	 .summary = "Add a note to an incident, or mark it as planned"},
 	{"availability.report", METHOD_READ, VERB_READ, "vm", params_availability, .is_strict = true,
 	 .scope = SCOPE_FILTERED, .read = method_availability, .route = "GET /v1/availability",
-	 .summary = "Report the availability of VMs by month"},
+	 .summary = "Report the availability of VMs by month", .result = &availability_result},
 	{0},
 };
 

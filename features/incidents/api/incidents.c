@@ -54,6 +54,19 @@ static int read_period(const struct msgpack_object *params, struct incident_filt
 	return ret->since > ret->until ? err_set(e, PROTO_E_INVALID, "incidents: 'since' is later than 'until'") : 0;
 }
 
+struct list_row {
+	bool has_more;
+};
+
+#define S struct list_row
+static const struct result_key incident_list_keys[] = {
+	{"incidents", RESULT_OBJECT | AS_STREAM, .of = &incident_result, .help = "newest first"},
+	{"more", RESULT_BOOLEAN, FROM(has_more), .help = "there are earlier ones, beyond the limit"},
+	{0},
+};
+#undef S
+const struct result incident_list_result = {"IncidentList", incident_list_keys};
+
 int method_incident_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	char uuid[UUID_BYTES];
@@ -61,6 +74,7 @@ int method_incident_list(struct api *api, const struct msgpack_object *params, s
 	uint64_t limit = LIMIT_DEFAULT, id = INT64_MAX, n = 0;
 	struct project_set projects;
 	struct incident incident;
+	unsigned position = 0;
 
 	(void)unpack_bool(unpack_key(params, "planned"), &filter.includes_planned);
 	(void)unpack_u64(unpack_key(params, "limit"), &limit);
@@ -69,19 +83,15 @@ int method_incident_list(struct api *api, const struct msgpack_object *params, s
 	if (incidents_read_vm(api, params, uuid, e) < 0 || read_period(params, &filter, e) < 0)
 		return e->code;
 	scope_projects(api->caller, &projects);
-	pack_map(out);
-	pack_key(out, "incidents");
-	pack_array(out);
+	(void)result_pack_until(out, &incident_list_result, nullptr, &position);
 	while (n <= limit && (id = store_incident_before(api->store, id, &filter))) {
 		if (!incident_load(api->store, id, &projects, &incident))
 			continue;
 		if (n++ < limit)
-			incident_pack(&incident, false, out);
+			result_pack(out, &incident_result, &incident);
 		incident_free(&incident);
 	}
-	pack_end(out);
-	pack_kv_bool(out, "more", n > limit);
-	pack_end(out);
+	(void)result_pack_until(out, &incident_list_result, &(struct list_row){n > limit}, &position);
 	return 0;
 }
 
@@ -104,10 +114,7 @@ int method_incident_show(struct api *api, const struct msgpack_object *params, s
 
 	if (load_requested(api, params, &incident, e) < 0)
 		return e->code;
-	pack_map(out);
-	pack_key(out, "incident");
-	incident_pack(&incident, true, out);
-	pack_end(out);
+	result_pack(out, &incident_report_result, &incident);
 	incident_free(&incident);
 	return 0;
 }

@@ -10,6 +10,8 @@
 [[nodiscard]] int incidents_read_vm(struct api *api, const struct msgpack_object *params, char ret[UUID_BYTES],
 				    struct err *e);
 
+extern const struct result incident_list_result, availability_result;
+
 int method_incident_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_incident_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_incident_annotate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

@@ -22,54 +22,99 @@ static const char *state_of(const struct service_status *s)
 	return !s->holder ? "pending" : s->up > 0 ? "ready" : "empty";
 }
 
-static void pack_text(struct pack *p, const struct msgpack_object *map, const char *key)
-{
-	char text[REASON_BYTES_MAX];
+#define S struct holder_row
+static const struct result_key service_holder_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "pending|ready|empty|degraded|down|standby"},
+	{"node", RESULT_STRING | OR_NULL, FROM(node.name), .help = "that holds it"},
+	{"error", RESULT_STRING | OR_NULL, VIA(status, error)},
+	{0},
+};
+#undef S
+const struct result service_holder_result = {"ServiceHolder", service_holder_keys};
 
-	pack_kv_str(p, key, unpack_str(unpack_key(map, key), text, sizeof text) ? text : NULL);
+struct holder_row service_describe_holder(struct api *api, const struct service_status *s)
+{
+	struct holder_row row = {state_of(s), .status = s};
+
+	if (!store_node(api->store, (uint32_t)s->holder, &row.node))
+		row.node.name[0] = '\0';
+	return row;
 }
 
-static void pack_state(struct api *api, const char *state, const struct service_status *s, struct pack *p)
-{
-	struct store_node node;
+struct target_row {
+	char name[REASON_BYTES_MAX], state[REASON_BYTES_MAX], reason[REASON_BYTES_MAX];
+};
 
-	pack_kv_str(p, "state", state);
-	pack_kv_str(p, "node", store_node(api->store, (uint32_t)s->holder, &node) ? node.name : NULL);
-	pack_kv_str(p, "error", s->error[0] ? s->error : NULL);
+#define S struct target_row
+static const struct result_key target_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"state", RESULT_STRING, FROM(state), .values = "up|down|checking|withheld"},
+	{"reason", RESULT_STRING | OR_NULL, FROM(reason)},
+	{0},
+};
+#undef S
+static const struct result target_result = {"ServiceTarget", target_keys};
+
+struct status_row {
+	struct holder_row holder;
+	const struct service_status *status;
+	const struct msgpack_object *targets;
+	char public_key[REASON_BYTES_MAX];
+};
+
+static void put_targets(const void *status, struct result_out *out)
+{
+	const struct msgpack_object *name, *value;
+
+	for (size_t i = 0; unpack_pair(((const struct status_row *)status)->targets, i, &name, &value); i++) {
+		struct target_row row = {0};
+
+		(void)unpack_str(name, row.name, sizeof row.name);
+		(void)unpack_str(unpack_key(value, "state"), row.state, sizeof row.state);
+		(void)unpack_str(unpack_key(value, "reason"), row.reason, sizeof row.reason);
+		result_put_row(out, &row);
+	}
 }
 
-void service_pack_holder(struct api *api, const struct service_status *s, struct pack *p)
-{
-	pack_state(api, state_of(s), s, p);
-}
+#define S struct status_row
+static const struct result_key counts_keys[] = {
+	{"", RESULT_KEYS, FROM(holder), .of = &service_holder_result},
+	{"up", RESULT_INTEGER, VIA(status, up)},
+	{"down", RESULT_INTEGER, VIA(status, down)},
+	{0},
+};
+static const struct result counts_result = {"ServiceCounts", counts_keys};
+
+static const struct result_key balancer_status_keys[] = {
+	{"", RESULT_KEYS, .of = &counts_result},
+	{"backends", RESULT_OBJECT | AS_LIST, .put = put_targets, .of = &target_result},
+	{0},
+};
+const struct result balancer_status_result = {"LoadBalancerStatus", balancer_status_keys};
+
+static const struct result_key vpn_status_keys[] = {
+	{"", RESULT_KEYS, .of = &counts_result},
+	{"public_key", RESULT_STRING | OR_NULL, FROM(public_key)},
+	{"tunnels", RESULT_OBJECT | AS_LIST, .put = put_targets, .of = &target_result},
+	{0},
+};
+const struct result vpn_status_result = {"VpnStatus", vpn_status_keys};
+#undef S
 
 void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p)
 {
 	const struct resource_key key = resource_key(kind, name);
-	const struct msgpack_object *report, *target, *value;
-	bool is_vpn = strcmp(kind, VPN_KIND) == 0;
+	const struct msgpack_object *report;
 	struct service_status s;
+	struct status_row row;
 
 	store_status_load(api->store, kind, name, &service_status_type, &s);
 	report = service_report(api, &key, &s);
-	pack_map(p);
-	pack_state(api, store_site_is_dormant(api->store, kind, name) ? "standby" : state_of(&s), &s, p);
-	pack_kv_u64(p, "up", s.up);
-	pack_kv_u64(p, "down", s.down);
-	if (is_vpn)
-		pack_text(p, report, "public_key");
-	pack_key(p, is_vpn ? "tunnels" : "backends");
-	pack_array(p);
-	for (size_t i = 0; unpack_pair(unpack_key(report, "targets"), i, &target, &value); i++) {
-		pack_map(p);
-		pack_key(p, "name");
-		pack_copy(p, target);
-		pack_text(p, value, "state");
-		pack_text(p, value, "reason");
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_end(p);
+	row = (struct status_row){service_describe_holder(api, &s), &s, .targets = unpack_key(report, "targets")};
+	if (store_site_is_dormant(api->store, kind, name))
+		row.holder.state = "standby";
+	(void)unpack_str(unpack_key(report, "public_key"), row.public_key, sizeof row.public_key);
+	result_pack(p, strcmp(kind, VPN_KIND) == 0 ? &vpn_status_result : &balancer_status_result, &row);
 }
 
 static usec_t age_of(struct api *api, const struct resource_key *key, uint64_t revision)

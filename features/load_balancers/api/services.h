@@ -96,8 +96,15 @@ uint64_t service_check_inputs(const struct service_entry *entry);
 
 /* ---- service_view.c ---- */
 
-/* Pack `state`, `node` and `error` into an open map. */
-void service_pack_holder(struct api *api, const struct service_status *s, struct pack *p);
+struct holder_row {
+	const char *state;
+	const struct service_status *status;
+	struct store_node node;
+};
+
+extern const struct result service_holder_result, balancer_status_result, vpn_status_result;
+
+struct holder_row service_describe_holder(struct api *api, const struct service_status *s);
 void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p);
 void service_judge(struct api *api, const char *kind, const char *name, struct readiness *r);
 void services_find_alerts(struct trouble_list *l);

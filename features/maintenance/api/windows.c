@@ -216,13 +216,20 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 			readiness_wait(ret, NEEDS_OTHERS, "node '%s' not found", w.spec.nodes[i]);
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
+struct status_row {
+	const char *state;
+	usec_t opens, closes;
+};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "open|scheduled|ended"},
+	{"opens", RESULT_TIME | OR_NULL, FROM(opens)},
+	{"closes", RESULT_TIME | OR_NULL, FROM(closes)},
+	{0},
+};
+#undef S
+static const struct result status_result = {"MaintenanceWindowStatus", status_keys};
 
 static void status(struct api *api, const char *name, struct pack *p)
 {
@@ -231,11 +238,11 @@ static void status(struct api *api, const char *name, struct pack *p)
 
 	(void)load(api, name, &w);
 	next = openings_next(&w.openings, now);
-	pack_map(p);
-	pack_kv_str(p, "state", next == now ? "open" : next ? "scheduled" : "ended");
-	pack_time(p, "opens", next == now ? 0 : next);
-	pack_time(p, "closes", next ? openings_close(&w.openings, next) : 0);
-	pack_end(p);
+	result_pack(p, &status_result,
+		    &(struct status_row){next == now ? "open"
+					 : next      ? "scheduled"
+						     : "ended",
+					 next == now ? 0 : next, next ? openings_close(&w.openings, next) : 0});
 }
 
 const struct kind_ops window_ops = {
@@ -250,4 +257,5 @@ const struct kind_ops window_ops = {
 	.check_delete = check_delete,
 	.readiness = readiness,
 	.status = status,
+	.status_result = &status_result,
 };

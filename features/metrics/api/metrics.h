@@ -8,6 +8,7 @@
 struct trouble_list;
 
 extern const struct param params_top[], params_history[], params_failovers[], params_tasks[];
+extern const struct result task_list_result;
 
 void method_metrics(struct api *api, struct request *r);
 void method_metrics_top(struct api *api, struct request *r);

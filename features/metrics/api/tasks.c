@@ -48,75 +48,98 @@ static struct entry entry_of_job(const struct msgpack_object *job)
 	return entry;
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
-
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, text);
-}
-
-static void pack_progress(struct api *api, const struct run *run, struct pack *p)
-{
-	const struct store_vm *vm = run->kind == RUN_MIGRATION ? node_find_vm(api->node, run->object) : NULL;
+struct run_row {
+	const struct run *run;
+	const char *kind, *state;
+	const char *of_job; /* NULL: only a job has the key */
+	char summary[2 * NAME_BYTES_MAX + 16];
+	uint64_t attempt;
 	uint32_t percent;
+	bool has_percent, has_bytes;
+	usec_t updated;
+};
 
-	if (vm && node_migration_status(api->node, vm, &percent)) {
-		pack_kv_u64(p, "percent", percent);
-	} else if (run->total_bytes) {
-		pack_kv_u64(p, "done_bytes", run->done_bytes);
-		pack_kv_u64(p, "total_bytes", run->total_bytes);
-	}
-}
+/* A job is copied from job.list, so this table has every key of a job. */
+#define S struct run_row
+static const struct result_key task_keys[] = {
+	{"id", RESULT_STRING | OR_NULL, FROM(of_job), .help = "of a job", COLUMN(6, "JOB")},
+	{"kind", RESULT_STRING, FROM(kind), COLUMN(2, "KIND"),
+	 .help = "that of a job, `scheduled-backup`, `scheduled-snapshot` or `migration`"},
+	{"object", RESULT_STRING, VIA(run, object), COLUMN(3, "OBJECT")},
+	{"project", RESULT_STRING | OR_NULL, VIA(run, project)},
+	{"summary", RESULT_STRING, FROM(summary), COLUMN(7, "DETAIL", COLUMN_OWN)},
+	{"state", RESULT_STRING, FROM(state), .values = "pending|running|succeeded|failed|cancelled",
+	 COLUMN(4, "STATE")},
+	{"node", RESULT_STRING | OR_NULL, VIA(run, node), COLUMN(5, "NODE")},
+	{"attempt", RESULT_INTEGER, FROM(attempt)},
+	{"percent", RESULT_INTEGER, FROM(percent), WHEN(has_percent), .help = "of a running migration"},
+	{"done_bytes", RESULT_INTEGER, VIA(run, done_bytes), WHEN(has_bytes)},
+	{"total_bytes", RESULT_INTEGER, VIA(run, total_bytes), WHEN(has_bytes)},
+	{"point_time", RESULT_TIME | OR_ABSENT, FROM(of_job)},
+	{"waiting", RESULT_STRING | OR_ABSENT, FROM(of_job)},
+	{"error", RESULT_STRING | OR_NULL, VIA(run, error)},
+	{"warning", RESULT_STRING | OR_NULL, FROM(of_job)},
+	{"result", RESULT_STRING | OR_ABSENT, FROM(of_job)},
+	{"actor", RESULT_STRING | OR_NULL, FROM(of_job)},
+	{"created", RESULT_TIME | OR_NULL, VIA(run, started), COLUMN(1, "STARTED", COLUMN_OWN)},
+	{"updated", RESULT_TIME | OR_NULL, FROM(updated)},
+	{"next_attempt", RESULT_TIME | OR_NULL | OR_ABSENT, FROM(of_job)},
+	{0},
+};
+#undef S
+static const struct result task_result = {"Task", task_keys};
+
+struct task_list {
+	uint64_t active;
+};
+
+#define S struct task_list
+static const struct result_key task_list_keys[] = {
+	{"active", RESULT_INTEGER, FROM(active)},
+	{"tasks", RESULT_OBJECT | AS_STREAM, .of = &task_result, .help = "the running ones first, and then the newest"},
+	{0},
+};
+#undef S
+const struct result task_list_result = {"TaskList", task_list_keys};
 
 static void pack_run(struct api *api, const struct run *run, struct pack *p)
 {
 	static const char *const kinds[RUN_KINDS] = {"scheduled-backup", "scheduled-snapshot", "migration"};
+	const struct store_vm *vm =
+		run->kind == RUN_MIGRATION && !run->ended ? node_find_vm(api->node, run->object) : NULL;
 	enum job_state state = !run->ended ? JOB_RUNNING : run->has_failed ? JOB_FAILED : JOB_SUCCEEDED;
-	char summary[2 * NAME_BYTES_MAX + 16] = "inside the cluster";
+	struct run_row row = {run,
+			      kinds[run->kind],
+			      store_job_state_name(state),
+			      .summary = "inside the cluster",
+			      .attempt = (uint64_t)run->repeats + 1,
+			      .updated = run->ended ? run->ended : run->started};
 
 	if (run->kind == RUN_MIGRATION)
-		(void)snprintf(summary, sizeof summary, "from %s to %s", run->node, run->target);
+		(void)snprintf(row.summary, sizeof row.summary, "from %s to %s", run->node, run->target);
 	else if (run->kind == RUN_BACKUP)
-		(void)snprintf(summary, sizeof summary, "to %s", run->target);
-	pack_map(p);
-	pack_kv_str(p, "id", NULL);
-	pack_kv_str(p, "kind", kinds[run->kind]);
-	pack_kv_str(p, "object", run->object);
-	pack_kv_str(p, "project", run->project[0] ? run->project : NULL);
-	pack_kv_str(p, "summary", summary);
-	pack_kv_str(p, "state", store_job_state_name(state));
-	pack_kv_str(p, "node", run->node[0] ? run->node : NULL);
-	pack_kv_u64(p, "attempt", (uint64_t)run->repeats + 1);
-	if (!run->ended)
-		pack_progress(api, run, p);
-	pack_kv_str(p, "error", run->error[0] ? run->error : NULL);
-	pack_kv_str(p, "warning", NULL);
-	pack_kv_str(p, "actor", NULL);
-	pack_time(p, "created", run->started);
-	pack_time(p, "updated", run->ended ? run->ended : run->started);
-	pack_end(p);
+		(void)snprintf(row.summary, sizeof row.summary, "to %s", run->target);
+	row.has_percent = vm && node_migration_status(api->node, vm, &row.percent);
+	row.has_bytes = !run->ended && !row.has_percent && run->total_bytes;
+	result_pack(p, &task_result, &row);
 }
 
 static void pack_entries(struct api *api, struct entry *entries, size_t n, uint64_t limit, struct pack *p)
 {
-	uint64_t active = 0;
+	struct task_list list = {0};
+	unsigned position = 0;
 
 	qsort(entries, n, sizeof *entries, compare_entries);
-	while (active < n && entries[active].is_active)
-		active++;
-	pack_map(p);
-	pack_kv_u64(p, "active", active);
-	pack_key(p, "tasks");
-	pack_array(p);
+	while (list.active < n && entries[list.active].is_active)
+		list.active++;
+	(void)result_pack_until(p, &task_list_result, &list, &position);
 	for (size_t i = 0; i < n && i < limit; i++) {
 		if (entries[i].run)
 			pack_run(api, entries[i].run, p);
 		else
 			pack_copy(p, entries[i].job);
 	}
-	pack_end(p);
-	pack_end(p);
+	(void)result_pack_until(p, &task_list_result, &list, &position);
 }
 
 static void pack_tasks(struct api *api, const struct msgpack_object *jobs, uint64_t limit, struct pack *p)

@@ -3,13 +3,14 @@
 #include "features/metrics/cli/commands.h"
 
 #include "cli/cluster/placement.h"
+#include "cli/output/result_table.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #define TEXT_BYTES 128
 
-static void add_type(struct table *t, const struct msgpack_object *interface)
+static void add_type(struct table *t, const char *, const struct msgpack_object *interface)
 {
 	char type[TEXT_BYTES], detail[TEXT_BYTES];
 
@@ -20,44 +21,6 @@ static void add_type(struct table *t, const struct msgpack_object *interface)
 		table_cell(t, "%s %" PRIu64 " on %s", type, (uint64_t)number_of(interface, "vlan"), detail);
 	else
 		table_cell(t, "%s", type);
-}
-
-static void add_addresses(struct table *t, const struct msgpack_object *addresses)
-{
-	char address[TEXT_BYTES];
-	struct buf all = {0};
-
-	for (size_t i = 0; unpack_str(unpack_at(addresses, i), address, sizeof address); i++)
-		buf_printf(&all, "%s%s", i ? ", " : "", address);
-	buf_append(&all, "", 1);
-	table_cell(t, "%s", all.len > 1 ? (const char *)all.data : "-");
-	buf_free(&all);
-}
-
-static void print_interfaces(const struct msgpack_object *interfaces)
-{
-	static const char *const titles[] = {"INTERFACE", "TYPE",      "STATE", "MBIT/S",
-					     "MTU",       "MEMBER OF", "MAC",   "ADDRESSES"};
-	struct table t;
-
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(interfaces); i++) {
-		const struct msgpack_object *interface = unpack_at(interfaces, i);
-		uint64_t speed = number_of(interface, "speed_mbit");
-
-		table_text_cell(&t, interface, "name");
-		add_type(&t, interface);
-		table_text_cell(&t, interface, "state");
-		if (speed)
-			table_cell(&t, "%" PRIu64, speed);
-		else
-			table_cell(&t, "-");
-		table_cell(&t, "%" PRIu64, (uint64_t)number_of(interface, "mtu"));
-		table_text_cell(&t, interface, "member_of");
-		table_text_cell(&t, interface, "mac");
-		add_addresses(&t, unpack_key(interface, "addresses"));
-	}
-	table_print(&t, "");
 }
 
 static void print_hardware(const struct msgpack_object *hardware)
@@ -73,7 +36,8 @@ static void print_hardware(const struct msgpack_object *hardware)
 		     text_of(hardware, "kernel", second, sizeof second));
 	(void)printf("uptime:  %" PRIu64 "d %" PRIu64 "h %" PRIu64 "m\n\n", minutes / 1440, minutes / 60 % 24,
 		     minutes % 60);
-	print_interfaces(unpack_key(hardware, "interfaces"));
+	(void)result_view_print(&(struct result_view){"interfaces", "HostInterface", .add_own_cell = add_type},
+				hardware);
 }
 
 int command_node_hardware(const struct args *args, struct err *e)

@@ -4,8 +4,9 @@
 
 #include "cli/cluster/placement.h"
 #include "cli/arguments/size.h"
+#include "cli/output/result_table.h"
 
-#include <stdio.h>
+#include <string.h>
 
 #define TEXT_BYTES 512
 
@@ -26,28 +27,14 @@ static void add_detail(struct table *t, const struct msgpack_object *task)
 		table_text_cell(t, task, "summary");
 }
 
-static void print_tasks(const struct msgpack_object *result)
+static void add_own_cell(struct table *t, const char *key, const struct msgpack_object *task)
 {
-	static const char *const titles[] = {"STARTED", "KIND", "OBJECT", "STATE", "NODE", "JOB", "DETAIL"};
-	static const char *const keys[] = {"kind", "object", "state", "node", "id"};
-	const struct msgpack_object *tasks = unpack_key(result, "tasks");
 	char created[NAME_BYTES_MAX];
-	struct table t;
 
-	if (unpack_count(tasks) == 0) {
-		(void)puts("no tasks");
-		return;
-	}
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(tasks); i++) {
-		const struct msgpack_object *task = unpack_at(tasks, i);
-
-		table_cell(&t, "%.19sZ", text_of(task, "created", created, sizeof created));
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_text_cell(&t, task, keys[k]);
-		add_detail(&t, task);
-	}
-	table_print(&t, "");
+	if (strcmp(key, "created") == 0)
+		table_cell(t, "%.19sZ", text_of(task, key, created, sizeof created));
+	else
+		add_detail(t, task);
 }
 
 int command_tasks(const struct args *args, struct err *e)
@@ -56,5 +43,6 @@ int command_tasks(const struct args *args, struct err *e)
 
 	if (args->limit && !size_parse(args->limit, &limit))
 		return err_set(e, PROTO_E_INVALID, "--limit: invalid number '%.40s'", args->limit);
-	return ask_and_print(args, "task.list", ARGS(ARG_IF(args->limit, ARG_U64("limit", limit))), print_tasks, e);
+	return ask_and_list(args, "task.list", ARGS(ARG_IF(args->limit, ARG_U64("limit", limit))),
+			    &(struct result_view){"tasks", "Task", "no tasks", .add_own_cell = add_own_cell}, e);
 }

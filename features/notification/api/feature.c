@@ -9,7 +9,7 @@ static const struct kind_ops *const kinds[] = {&notification_ops, NULL};
 static const struct method methods[] = {
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
 	 .catches_up = true, .local = method_notification_test,
-	 .after = "token.create", .summary = "Send a test notification"},
+	 .after = "token.create", .summary = "Send a test notification", .result = &notification_test_result},
 	{0},
 };
 /* clang-format on */

@@ -425,30 +425,35 @@ struct notifier *notifier_free(struct notifier *n)
 
 /* ---- status ---- */
 
-static void pack_channel(struct pack *p, const char *time_key, const char *error_key, const struct channel *c)
-{
-	char time[32];
+struct status_row {
+	const struct target *t; /* may be NULL */
+	uint64_t digest, incident;
+};
 
-	clock_format(c->last_success, time, sizeof time);
-	pack_kv_str(p, time_key, c->last_success ? time : NULL);
-	pack_kv_str(p, error_key, c->error[0] ? c->error : NULL);
-}
+#define S struct status_row
+static const struct result_key notification_status_keys[] = {
+	{"firing", RESULT_BOOLEAN, FROM(digest)},
+	{"last_sent", RESULT_TIME | OR_NULL, VIA(t, channels[CHANNEL_CLUSTER].last_success)},
+	{"error", RESULT_STRING | OR_NULL, VIA(t, channels[CHANNEL_CLUSTER].error)},
+	{"incidents_through", RESULT_INTEGER, FROM(incident), .help = "the incidents up to this ID are dealt with"},
+	{"last_incident", RESULT_TIME | OR_NULL, VIA(t, channels[CHANNEL_INCIDENTS].last_success)},
+	{"incident_error", RESULT_STRING | OR_NULL, VIA(t, channels[CHANNEL_INCIDENTS].error)},
+	{"last_summary", RESULT_TIME | OR_NULL, VIA(t, channels[CHANNEL_SUMMARY].last_success)},
+	{"summary_error", RESULT_STRING | OR_NULL, VIA(t, channels[CHANNEL_SUMMARY].error)},
+	{"last_heartbeat", RESULT_TIME | OR_NULL, VIA(t, channels[CHANNEL_HEARTBEAT].last_success)},
+	{"heartbeat_error", RESULT_STRING | OR_NULL, VIA(t, channels[CHANNEL_HEARTBEAT].error)},
+	{0},
+};
+#undef S
+const struct result notification_status_result = {"NotificationStatus", notification_status_keys};
 
 void notifier_pack_status(struct api *api, const char *name, struct pack *p)
 {
-	static const struct channel unused[CHANNELS];
 	const struct target *t =
 		notification_state(api)->notifier ? find_target(notification_state(api)->notifier, name) : NULL;
-	const struct channel *channels = t ? t->channels : unused;
 
-	pack_map(p);
-	pack_kv_bool(p, "firing", stored(api, name, "digest") != 0);
-	pack_channel(p, "last_sent", "error", &channels[CHANNEL_CLUSTER]);
-	pack_kv_u64(p, "incidents_through", stored(api, name, "incident"));
-	pack_channel(p, "last_incident", "incident_error", &channels[CHANNEL_INCIDENTS]);
-	pack_channel(p, "last_summary", "summary_error", &channels[CHANNEL_SUMMARY]);
-	pack_channel(p, "last_heartbeat", "heartbeat_error", &channels[CHANNEL_HEARTBEAT]);
-	pack_end(p);
+	result_pack(p, &notification_status_result,
+		    &(struct status_row){t, stored(api, name, "digest"), stored(api, name, "incident")});
 }
 
 /* The error is not quoted: viewers read alerts, and it may contain the URL. */

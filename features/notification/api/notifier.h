@@ -10,10 +10,14 @@ struct trouble_list;
 
 /* ---- notifier.c ---- */
 
+extern const struct result notification_status_result;
+
 void notifier_pack_status(struct api *api, const char *name, struct pack *p);
 void notifier_find_alerts(struct trouble_list *l);
 
 /* ---- notifier_test.c ---- */
+
+extern const struct result notification_test_result;
 
 void method_notification_test(struct api *api, struct request *r);
 /* With @is_closing, cancel the test in progress. */

@@ -35,31 +35,33 @@ struct notifier_test {
 	size_t n_others, n_probing;
 };
 
-static void pack_others(const struct notifier_test *t, struct pack *p)
-{
-	pack_key(p, "other_nodes");
-	pack_array(p);
-	for (const struct other_host *host = t->others; host < t->others + t->n_others; host++) {
-		pack_map(p);
-		pack_kv_str(p, "node", host->row.name);
-		pack_kv_bool(p, "tested", host->is_tested);
-		pack_kv_str(p, "error", host->error[0] ? host->error : NULL);
-		pack_end(p);
-	}
-	pack_end(p);
-}
+#define S struct other_host
+static const struct result_key other_keys[] = {
+	{"node", RESULT_STRING, FROM(row.name)},
+	{"tested", RESULT_BOOLEAN, FROM(is_tested)},
+	{"error", RESULT_STRING | OR_NULL, FROM(error)},
+	{0},
+};
+#undef S
+static const struct result other_result = {"NotificationProbe", other_keys};
+
+#define S struct notifier_test
+static const struct result_key notification_test_keys[] = {
+	{"node", RESULT_STRING, VIA(api, name)},
+	{"message", RESULT_BOOLEAN, FROM(spec.url), .help = "that node has delivered one"},
+	{"heartbeat", RESULT_BOOLEAN, FROM(spec.heartbeat), .help = "that node has delivered one"},
+	{"other_nodes", RESULT_OBJECT | AS_LIST, EACH(others, n_others), .of = &other_result,
+	 .help = "whether the other hosts could"},
+	{0},
+};
+#undef S
+const struct result notification_test_result = {"NotificationTest", notification_test_keys};
 
 static void finish(struct notifier_test *t, int code, const char *text)
 {
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_kv_str(&p, "node", t->api->name);
-	pack_kv_bool(&p, "message", t->spec.url[0]);
-	pack_kv_bool(&p, "heartbeat", t->spec.heartbeat[0]);
-	pack_others(t, &p);
-	pack_end(&p);
+	result_encode(&notification_test_result, t, &result);
 	ctl_answer(t->request, code, text, &result);
 	buf_free(&result);
 	notification_state(t->api)->notifier_test = NULL;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge capacity --forecast`, `kedge balance`, `kedge advise` and `kedge usage`. */
 #include "cli/output/csv.h"
+#include "cli/output/result_table.h"
 #include "cli/client/follow.h"
 #include "cli/feature.h"
 #include "cli/cluster/placement.h"
@@ -25,18 +26,6 @@ static void number_cell(struct table *t, double value, int digits, const char *s
 		table_cell(t, "-");
 	else
 		table_cell(t, "%.*f%s", digits, value, suffix);
-}
-
-static void print_rows(const struct msgpack_object *rows, size_t columns, const char *const *titles,
-		       const char *const *keys)
-{
-	struct table t;
-
-	table_begin(&t, columns, titles);
-	for (size_t i = 0; i < unpack_count(rows); i++)
-		for (size_t k = 0; k < columns; k++)
-			table_text_cell(&t, unpack_at(rows, i), keys[k]);
-	table_print(&t, "");
 }
 
 /* ---- capacity --forecast ---- */
@@ -150,8 +139,6 @@ static void note_cell(struct table *t, const struct msgpack_object *node)
 static void print_balance(const struct msgpack_object *result)
 {
 	static const char *const titles[] = {"NODE", "LOAD", "AFTER MOVES", "TEMPERATURE", "NOTE"};
-	static const char *const move_titles[] = {"VM", "REASON", "COMMAND"}, *const keys[] = {"vm", "reason",
-											       "command"};
 	const struct msgpack_object *node, *moves = unpack_key(result, "moves"),
 					   *copies = unpack_key(result, "replica_moves");
 	char mode[16], strategy[16], text[REASON_BYTES_MAX];
@@ -173,7 +160,7 @@ static void print_balance(const struct msgpack_object *result)
 	else
 		(void)printf("\n%s", unpack_count(moves) + unpack_count(copies) ? "" : "No move is recommended.\n");
 	if (unpack_count(moves))
-		print_rows(moves, ARRAY_LEN(keys), move_titles, keys);
+		(void)result_view_print(&(struct result_view){"moves", .result = "BalanceMove"}, result);
 	for (size_t i = 0; i < unpack_count(copies); i++)
 		(void)printf("Move %s, so that it can fail over.\n",
 			     text_of(unpack_at(copies, i), "text", text, sizeof text));
@@ -224,14 +211,9 @@ static int command_balance(const struct args *args, struct err *e)
 
 static void print_advice(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"KIND", "NAME", "FINDING", "REASON", "COMMAND"};
-	static const char *const keys[] = {"kind", "name", "finding", "reason", "command"};
 	uint64_t unknown = number_of(result, "vms_with_short_history");
 
-	if (unpack_count(unpack_key(result, "advice")))
-		print_rows(unpack_key(result, "advice"), ARRAY_LEN(keys), titles, keys);
-	else
-		(void)printf("No findings.\n");
+	(void)result_view_print(&(struct result_view){"advice", "Advice", .none = "No findings."}, result);
 	if (unknown)
 		(void)printf("VMs not judged because they have less than a week of history: %" PRIu64 "\n", unknown);
 }

@@ -130,22 +130,56 @@ static void pack_status(struct api *api, const struct kind_ops *ops, const char 
 	buf_free(&packed);
 }
 
+struct verdict_row {
+	const char *kind, *name, *result, *evidence;
+	const struct policy_object *object; /* NULL: it is about the whole kind */
+	const struct policy_exemption *exemption;
+	const struct skipped_disks *skipped;
+};
+
+static void put_skipped(const void *row, struct result_out *out)
+{
+	skipped_pack(((const struct verdict_row *)row)->skipped, result_put_value(out));
+}
+
+static const struct result_key skipped_keys[] = {
+	{"skipped_disks", RESULT_STRING | AS_STREAM | OR_ABSENT, .help = "that backups leave out"},
+	{0},
+};
+static const struct result skipped_result = {"ComplianceSkippedDisks", skipped_keys};
+
+#define S struct verdict_row
+static const struct result_key verdict_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"name", RESULT_STRING, FROM(name), .help = "`(none)` or `(all)` if it is about the whole kind"},
+	{"project", RESULT_STRING, VIA(object, project), KNOWN(object)},
+	{"result", RESULT_STRING, FROM(result), .values = "passed|violated|exempted|unchecked"},
+	{"evidence", RESULT_STRING, FROM(evidence)},
+	{"", RESULT_KEYS, .put = put_skipped, WHEN(skipped), .of = &skipped_result},
+	{"exempt_until", RESULT_STRING, VIA(exemption, expires), KNOWN(exemption)},
+	{"exemption_reason", RESULT_STRING, VIA(exemption, reason), KNOWN(exemption)},
+	{0},
+};
+#undef S
+static const struct result verdict_result = {"ComplianceResult", verdict_keys};
+
+#define S struct compliance_scan
+static const struct result_key compliance_results_keys[] = {
+	{"results", RESULT_OBJECT | AS_STREAM, .of = &verdict_result},
+	{"next", RESULT_STRING | OR_NULL, FROM(after), .help = "repeat the request with it as `after`"},
+	{0},
+};
+#undef S
+const struct result compliance_results_result = {"ComplianceResultList", compliance_results_keys};
+
 static void pack_result(const struct policy_object *o, enum compliance_result result, const struct policy_exemption *x,
 			const struct buf *evidence, const struct skipped_disks *skipped, struct pack *p)
 {
 	char text[CONDITION_EVIDENCE_BYTES];
 
 	text_fit(text, sizeof text, (const char *)evidence->data);
-	pack_map(p);
-	pack_kv_str(p, "kind", o->kind->name);
-	pack_kv_str(p, "name", o->name);
-	pack_kv_str(p, "project", o->project);
-	pack_kv_str(p, "result", result_names[result]);
-	pack_kv_str(p, "evidence", text);
-	skipped_pack(skipped, p);
-	pack_kv_str(p, "exempt_until", x ? x->expires : NULL);
-	pack_kv_str(p, "exemption_reason", x ? x->reason : NULL);
-	pack_end(p);
+	result_pack(p, &verdict_result,
+		    &(struct verdict_row){o->kind->name, o->name, result_names[result], text, o, x, skipped});
 }
 
 static bool tests_backups(const struct policy_spec *p)
@@ -200,15 +234,7 @@ bool compliance_judges(struct api *api, const struct kind_ops *ops, const char *
 static void pack_kind_result(const struct kind *k, const char *name, const char *result, const char *evidence,
 			     struct pack *p)
 {
-	pack_map(p);
-	pack_kv_str(p, "kind", k->name);
-	pack_kv_str(p, "name", name);
-	pack_kv_str(p, "project", NULL);
-	pack_kv_str(p, "result", result);
-	pack_kv_str(p, "evidence", evidence);
-	pack_kv_str(p, "exempt_until", NULL);
-	pack_kv_str(p, "exemption_reason", NULL);
-	pack_end(p);
+	result_pack(p, &verdict_result, &(struct verdict_row){k->name, name, result, .evidence = evidence});
 }
 
 static bool lacks_object(const struct policy_spec *p, const struct compliance_scan *scan)
@@ -271,7 +297,7 @@ int method_compliance_results(struct api *api, const struct msgpack_object *para
 	struct compliance_scan scan = {0};
 	char name[NAME_BYTES_MAX] = "";
 	const struct policy *p;
-	bool is_complete;
+	unsigned position = 0;
 
 	(void)unpack_str(unpack_key(params, "policy"), name, sizeof name);
 	(void)unpack_str(unpack_key(params, "after"), scan.after, sizeof scan.after);
@@ -279,13 +305,10 @@ int method_compliance_results(struct api *api, const struct msgpack_object *para
 	p = policies_find(api, name);
 	if (!p || !kind_named(p->spec.applies_to) || !scope_shows(api, api->caller, policy_kind.name, name))
 		return err_set(e, PROTO_E_NOT_FOUND, "policy '%s' not found (kedge policy ls)", name);
-	pack_map(out);
-	pack_key(out, "results");
-	pack_array(out);
-	is_complete = pack_unreadable(api, kind_named(p->spec.applies_to), out) || advance(api, &p->spec, &scan, out);
-	pack_end(out);
-	pack_kv_str(out, "next", is_complete ? NULL : scan.after);
-	pack_end(out);
+	(void)result_pack_until(out, &compliance_results_result, &scan, &position);
+	if (pack_unreadable(api, kind_named(p->spec.applies_to), out) || advance(api, &p->spec, &scan, out))
+		scan.after[0] = '\0';
+	(void)result_pack_until(out, &compliance_results_result, &scan, &position);
 	return 0;
 }
 
@@ -334,33 +357,52 @@ void compliance_step(struct api *api, usec_t now)
 	api->caller = NULL;
 }
 
+#define S struct policy
+static const struct result_key policy_status_keys[] = {
+	{"passed", RESULT_INTEGER, FROM(counts[COMPLIANCE_PASSED]), WHEN(is_counted)},
+	{"violated", RESULT_INTEGER, FROM(counts[COMPLIANCE_VIOLATED]), WHEN(is_counted)},
+	{"exempted", RESULT_INTEGER, FROM(counts[COMPLIANCE_EXEMPTED]), WHEN(is_counted)},
+	{0},
+};
+#undef S
+const struct result policy_status_result = {"PolicyStatus", policy_status_keys};
+
 void compliance_pack_status(struct api *api, const char *name, struct pack *p)
 {
+	static const struct policy uncounted;
 	const struct policy *policy = policies_find(api, name);
 
-	pack_map(p);
-	for (size_t i = 0; policy && policy->is_counted && !scope_is_member(api->caller) && i < COMPLIANCE_RESULTS; i++)
-		pack_kv_u64(p, result_names[i], policy->counts[i]);
-	pack_end(p);
+	result_pack(p, &policy_status_result,
+		    policy && policy->is_counted && !scope_is_member(api->caller) ? policy : &uncounted);
 }
+
+struct summary_row {
+	uint64_t policies, violations, exempted;
+};
+
+#define S struct summary_row
+static const struct result_key compliance_summary_keys[] = {
+	{"policies", RESULT_INTEGER, FROM(policies), .help = "that the leader has checked"},
+	{"violations", RESULT_INTEGER, FROM(violations)},
+	{"exempted", RESULT_INTEGER, FROM(exempted)},
+	{0},
+};
+#undef S
+const struct result compliance_summary_result = {"ComplianceSummary", compliance_summary_keys};
 
 int method_compliance_summary(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	const struct policies *all = policies_of(api);
-	uint64_t counted = 0, violations = 0, exempted = 0;
+	struct summary_row sum = {0};
 
 	for (size_t i = 0; i < all->n; i++) {
 		if (!all->v[i]->is_counted)
 			continue;
-		counted++;
-		violations += all->v[i]->counts[COMPLIANCE_VIOLATED];
-		exempted += all->v[i]->counts[COMPLIANCE_EXEMPTED];
+		sum.policies++;
+		sum.violations += all->v[i]->counts[COMPLIANCE_VIOLATED];
+		sum.exempted += all->v[i]->counts[COMPLIANCE_EXEMPTED];
 	}
-	pack_map(out);
-	pack_kv_u64(out, "policies", counted);
-	pack_kv_u64(out, "violations", violations);
-	pack_kv_u64(out, "exempted", exempted);
-	pack_end(out);
+	result_pack(out, &compliance_summary_result, &sum);
 	return 0;
 }
 

@@ -9,16 +9,19 @@ static const struct kind_ops *const kinds[] = {&policy_ops, NULL};
 static const struct method methods[] = {
 	{"compliance.summary", METHOD_READ, VERB_READ, "policy", .is_strict = true,
 	 .read = method_compliance_summary,
-	 .after = "balance.show", .route = "GET /v1/compliance", .summary = "Count the violations of policies"},
+	 .after = "balance.show", .route = "GET /v1/compliance", .summary = "Count the violations of policies",
+	 .result = &compliance_summary_result},
 	{"compliance.results", METHOD_READ, VERB_READ, "policy", params_compliance, .is_strict = true,
 	 .read = method_compliance_results,
-	 .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/results", .summary = "Check objects against a policy"},
+	 .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/results", .summary = "Check objects against a policy",
+	 .result = &compliance_results_result},
 	{"compliance.fixes", METHOD_READ, VERB_READ, "policy", params_fixes, .is_strict = true,
 	 .read = method_compliance_fixes,
 	 .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/fixes",
-	 .summary = "List the documents that apply defaults"},
+	 .summary = "List the documents that apply defaults", .result = &fix_list_result},
 	{"node.packages", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true,
-	 .local = method_node_packages, .summary = "List the node's installed packages"},
+	 .local = method_node_packages, .summary = "List the node's installed packages",
+	 .result = &node_packages_result},
 	{0},
 };
 /* clang-format on */

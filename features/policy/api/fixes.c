@@ -185,16 +185,59 @@ static void find_fix(struct api *api, const struct resource_key *key, struct fix
 	free(spec);
 }
 
-static void pack_precondition(const struct resource_key *key, uint64_t revision, struct pack *p)
-{
-	pack_map(p);
-	pack_kv_str(p, "kind", key->kind);
-	pack_kv_str(p, "name", key->name);
-	pack_kv_u64(p, "revision", revision);
-	pack_end(p);
-}
+struct precondition {
+	const struct resource_key *key;
+	uint64_t revision;
+};
+
+#define S struct precondition
+static const struct result_key precondition_keys[] = {
+	{"kind", RESULT_STRING, VIA(key, kind)},
+	{"name", RESULT_STRING, VIA(key, name)},
+	{"revision", RESULT_INTEGER, FROM(revision)},
+	{0},
+};
+#undef S
+static const struct result precondition_result = {"FixPrecondition", precondition_keys};
 
 /* ---- on request ---- */
+
+struct fix_row {
+	struct precondition object;
+	const struct fix *f;
+};
+
+static void put_document(const void *row, struct result_out *out)
+{
+	const struct buf *document = &((const struct fix_row *)row)->f->document;
+
+	if (document->len > 0)
+		pack_raw(result_put_value(out), document->data, document->len);
+}
+
+#define S struct fix_row
+static const struct result_key fix_keys[] = {
+	{"object", RESULT_OBJECT, FROM(object), .of = &precondition_result,
+	 .help = "the precondition for applying `document`"},
+	{"note", RESULT_STRING | OR_NULL, VIA(f, note.text), .help = "about what remains"},
+	{"document", RESULT_OBJECT | OR_ABSENT, .put = put_document},
+	{0},
+};
+#undef S
+static const struct result fix_result = {"PolicyFix", fix_keys};
+
+struct page {
+	const char *next;
+};
+
+#define S struct page
+static const struct result_key fix_list_keys[] = {
+	{"fixes", RESULT_OBJECT | AS_STREAM, .of = &fix_result},
+	{"next", RESULT_STRING | OR_NULL, FROM(next), .help = "repeat the request with it as `after`"},
+	{0},
+};
+#undef S
+const struct result fix_list_result = {"PolicyFixList", fix_list_keys};
 
 static void pack_fix(struct api *api, const struct resource_key *key, const char *policy, struct pack *p)
 {
@@ -204,15 +247,7 @@ static void pack_fix(struct api *api, const struct resource_key *key, const char
 		find_fix(api, key, &f);
 	if (f.document.len == 0 && !f.note.code)
 		return;
-	pack_map(p);
-	pack_key(p, "object");
-	pack_precondition(key, f.row.revision, p);
-	pack_kv_str(p, "note", f.note.code ? f.note.text : NULL);
-	if (f.document.len > 0) {
-		pack_key(p, "document");
-		pack_raw(p, f.document.data, f.document.len);
-	}
-	pack_end(p);
+	result_pack(p, &fix_result, &(struct fix_row){{key, f.row.revision}, &f});
 	buf_free(&f.document);
 }
 
@@ -222,6 +257,7 @@ int method_compliance_fixes(struct api *api, const struct msgpack_object *params
 	usec_t until = clock_boottime() + PAGE_TIME;
 	struct resource_key at = {0};
 	const struct policy *p;
+	unsigned position = 0;
 
 	(void)unpack_str(unpack_key(params, "policy"), name, sizeof name);
 	(void)unpack_str(unpack_key(params, "after"), after, sizeof after);
@@ -236,19 +272,15 @@ int method_compliance_fixes(struct api *api, const struct msgpack_object *params
 		at = resource_key(strncmp(after, "vm/", 3) == 0 ? "vm" : "volume", "");
 		text_fit(at.name, sizeof at.name, strchr(after, '/') + 1);
 	}
-	pack_map(out);
-	pack_key(out, "fixes");
-	pack_array(out);
+	(void)result_pack_until(out, &fix_list_result, nullptr, &position);
 	while (next_object(api, &at)) {
 		pack_fix(api, &at, name, out);
 		if ((clock_boottime() >= until || out->out->len >= PAGE_BYTES) &&
 		    scope_shows(api, api->caller, at.kind, at.name))
 			break;
 	}
-	pack_end(out);
 	(void)snprintf(after, sizeof after, "%s/%s", at.kind, at.name);
-	pack_kv_str(out, "next", at.kind[0] ? after : NULL);
-	pack_end(out);
+	(void)result_pack_until(out, &fix_list_result, &(struct page){at.kind[0] ? after : nullptr}, &position);
 	return 0;
 }
 
@@ -292,7 +324,7 @@ static void submit(struct api *api, struct fixer *f, bool dry_run)
 	call_pack(&p, ARGS(ARG_BOOL("dry_run", dry_run), ARG_NEW_SESSION));
 	pack_key(&p, "preconditions");
 	pack_array(&p);
-	pack_precondition(&f->at, f->revision, &p);
+	result_pack(&p, &precondition_result, &(struct precondition){&f->at, f->revision});
 	pack_end(&p);
 	pack_key(&p, "documents");
 	pack_array(&p);

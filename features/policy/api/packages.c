@@ -24,29 +24,41 @@ static const char *read_text(const char *path, struct buf *text, struct err *e)
 	return (const char *)text->data;
 }
 
+struct packages_row {
+	const char *release, *packages;
+};
+
 /* As in PACKAGES_KERNEL_PATH, which a sandbox may hide. */
-static void pack_kernel(struct pack *p)
+static void put_kernel(const void *, struct result_out *out)
 {
 	struct utsname system = {0};
 	char line[sizeof system];
 
 	(void)uname(&system);
 	(void)snprintf(line, sizeof line, "Linux version %s %s\n", system.release, system.version);
-	pack_kv_str(p, "kernel", line);
+	result_put_text(out, line);
 }
+
+#define S struct packages_row
+static const struct result_key node_packages_keys[] = {
+	{"release", RESULT_STRING, FROM(release), .help = "its `os-release`"},
+	{"packages", RESULT_STRING, FROM(packages), .help = "four fields of dpkg's status"},
+	{"kernel", RESULT_STRING, .put = put_kernel, .help = "the one that runs"},
+	{0},
+};
+#undef S
+const struct result node_packages_result = {"NodePackages", node_packages_keys};
 
 static void read_cb(uv_work_t *work)
 {
 	struct reading *r = CONTAINER_OF(work, struct reading, work);
 	struct buf release = {0}, status = {0}, packages = {0};
-	struct pack p = {.out = &r->result};
 
 	packages_filter(read_text(PACKAGES_STATUS_PATH, &status, &r->error), &packages);
-	pack_map(&p);
-	pack_kv_str(&p, "release", read_text(PACKAGES_RELEASE_PATH, &release, &r->error));
-	pack_kv_str(&p, "packages", (const char *)packages.data);
-	pack_kernel(&p);
-	pack_end(&p);
+	result_encode(&node_packages_result,
+		      &(struct packages_row){read_text(PACKAGES_RELEASE_PATH, &release, &r->error),
+					     (const char *)packages.data},
+		      &r->result);
 	if (r->result.len > FRAME_BYTES_MAX / 2)
 		(void)err_set(&r->error, PROTO_E_INVALID,
 			      "the package list is too long; run debsecan on the node itself");

@@ -65,6 +65,7 @@ struct policy_object policies_load(struct api *api, const struct kind_ops *ops, 
 /* ---- compliance.c ---- */
 
 extern const struct param params_compliance[];
+extern const struct result compliance_summary_result, compliance_results_result, policy_status_result;
 
 int method_compliance_summary(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_compliance_results(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
@@ -76,12 +77,15 @@ void compliance_find_alerts(struct trouble_list *l);
 /* ---- fixes.c ---- */
 
 extern const struct param params_fixes[];
+extern const struct result fix_list_result;
 
 int method_compliance_fixes(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 void fixes_step(struct api *api, usec_t now);
 void fixes_find_alerts(struct trouble_list *l);
 
 /* ---- packages.c ---- */
+
+extern const struct result node_packages_result;
 
 void method_node_packages(struct api *api, struct request *r);
 

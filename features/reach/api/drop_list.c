@@ -47,14 +47,40 @@ static bool is_listed(const struct drop *d, const struct drop *const *listed, si
 	return false;
 }
 
-static void pack_number(struct pack *p, const char *key, bool is_set, uint64_t value)
-{
-	pack_key(p, key);
-	if (is_set)
-		pack_u64(p, value);
-	else
-		pack_nil(p);
-}
+struct drop_row {
+	const struct reach_nic *nic;
+	const struct drop *d;
+	const char *direction, *protocol, *reason, *text;
+	bool has_rule;
+};
+
+#define S struct drop_row
+static const struct result_key drop_keys[] = {
+	{"nic", RESULT_INTEGER, VIA(nic, index), COLUMN(1, "NIC")},
+	{"network", RESULT_STRING, VIA(nic, network)},
+	{"age_seconds", RESULT_INTEGER, VIA(d, age_sec), COLUMN(2, "LAST", COLUMN_OWN)},
+	{"direction", RESULT_STRING, FROM(direction), COLUMN(3, "DIRECTION")},
+	{"protocol", RESULT_STRING | OR_NULL, FROM(protocol), COLUMN(4, "PROTOCOL")},
+	{"source", RESULT_STRING, VIA(d, from), COLUMN(5, "SOURCE")},
+	{"destination", RESULT_STRING | OR_NULL, VIA(d, to), COLUMN(6, "DESTINATION")},
+	{"port", RESULT_INTEGER | OR_NULL, VIA(d, port), COLUMN(7, "PORT")},
+	{"reason", RESULT_STRING, FROM(reason),
+	 .values = "rule|no-rule|priority-tag|mac|vlan|address|foreign-address|bandwidth"},
+	{"rule", RESULT_INTEGER, VIA(d, rule), KNOWN(has_rule)},
+	{"text", RESULT_STRING, FROM(text), COLUMN(8, "REASON")},
+	{0},
+};
+#undef S
+static const struct result drop_result = {"DroppedPacket", drop_keys};
+
+#define S struct reach_question
+static const struct result_key drop_list_keys[] = {
+	{"name", RESULT_STRING, FROM(vm)},
+	{"drops", RESULT_OBJECT | AS_STREAM, .of = &drop_result},
+	{0},
+};
+#undef S
+const struct result drop_list_result = {"DroppedPacketList", drop_list_keys};
 
 static void pack_drop(const struct inquiry *i, const struct reach_nic *nic, const struct drop *d, struct pack *p)
 {
@@ -71,19 +97,10 @@ static void pack_drop(const struct inquiry *i, const struct reach_nic *nic, cons
 		buf_printf(&text, ")");
 	}
 	buf_append(&text, "", 1);
-	pack_map(p);
-	pack_kv_u64(p, "nic", nic->index);
-	pack_kv_str(p, "network", nic->network);
-	pack_kv_u64(p, "age_seconds", d->age_sec);
-	pack_kv_str(p, "direction", filter_directions[reasons[d->reason].in]);
-	pack_kv_str(p, "protocol", d->detail == DROPS_FRAMES ? NULL : protocol ? protocol : number);
-	pack_kv_str(p, "source", d->from);
-	pack_kv_str(p, "destination", d->to[0] ? d->to : NULL);
-	pack_number(p, "port", d->port, d->port);
-	pack_kv_str(p, "reason", reasons[d->reason].code);
-	pack_number(p, "rule", has_rule, d->rule);
-	pack_kv_str(p, "text", (char *)text.data);
-	pack_end(p);
+	protocol = d->detail == DROPS_FRAMES ? nullptr : protocol ? protocol : number;
+	result_pack(p, &drop_result,
+		    &(struct drop_row){nic, d, filter_directions[reasons[d->reason].in], protocol,
+				       reasons[d->reason].code, (char *)text.data, has_rule});
 	buf_free(&text);
 }
 
@@ -109,12 +126,10 @@ static void pack_nic(const struct inquiry *i, const struct reach_nic *nic, struc
 
 void inquiry_list_drops(struct inquiry *i, struct pack *p)
 {
-	pack_map(p);
-	pack_kv_str(p, "name", i->question.vm);
-	pack_key(p, "drops");
-	pack_array(p);
+	unsigned position = 0;
+
+	(void)result_pack_until(p, &drop_list_result, &i->question, &position);
 	for (size_t k = 0; k < i->question.n_nics; k++)
 		pack_nic(i, &i->nics[k], p);
-	pack_end(p);
-	pack_end(p);
+	(void)result_pack_until(p, &drop_list_result, &i->question, &position);
 }

@@ -9,42 +9,57 @@
 
 #define RUNNING_MAX 8 /* threads on a node */
 
-static void pack_steps(const struct reach_report *r, struct pack *p)
+static void put_step_result(const void *row, struct result_out *out)
 {
 	static const char *const results[] = {"passed", "unverified", "failed"};
 
-	pack_key(p, "steps");
-	pack_array(p);
-	for (const struct reach_step *step = r->steps; step < r->steps + r->n; step++) {
-		pack_map(p);
-		pack_kv_str(p, "step", step->name);
-		pack_kv_str(p, "result", results[step->result]);
-		pack_kv_str(p, "text", step->text);
-		pack_end(p);
-	}
-	pack_end(p);
+	result_put_text(out, results[((const struct reach_step *)row)->result]);
 }
+
+#define S struct reach_step
+static const struct result_key step_keys[] = {
+	{"step", RESULT_STRING, FROM(name), COLUMN(1, "STEP")},
+	{"result", RESULT_STRING, .put = put_step_result, .values = "passed|unverified|failed", COLUMN(2, "RESULT")},
+	{"text", RESULT_STRING, FROM(text), COLUMN(3, "DETAIL")},
+	{0},
+};
+#undef S
+static const struct result step_result = {"ReachStep", step_keys};
+
+struct diagnosis_row {
+	const char *vm, *direction, *protocol, *verdict, *decisive;
+	struct reach_report report;
+};
+
+#define S struct diagnosis_row
+static const struct result_key diagnosis_keys[] = {
+	{"name", RESULT_STRING, FROM(vm)},
+	{"direction", RESULT_STRING, FROM(direction), .values = "inbound|outbound"},
+	{"address", RESULT_STRING | OR_NULL, FROM(report.address)},
+	{"protocol", RESULT_STRING, FROM(protocol)},
+	{"network", RESULT_STRING | OR_NULL, VIA(report.nic, network)},
+	{"reachable", RESULT_STRING, FROM(verdict), .values = "yes|unverified|no"},
+	{"step", RESULT_STRING | OR_NULL, FROM(decisive), .help = "the first that decides `reachable`"},
+	{"steps", RESULT_OBJECT | AS_LIST, EACH(report.steps, report.n), .of = &step_result},
+	{0},
+};
+#undef S
+static const struct result diagnosis_result = {"ReachDiagnosis", diagnosis_keys};
 
 static void diagnose(struct inquiry *i, struct pack *p)
 {
 	static const char *const verdicts[] = {"yes", "unverified", "no"};
 	const struct reach_question *q = &i->question;
-	const struct reach_step *decisive;
-	struct reach_report r;
+	struct diagnosis_row row = {q->vm, q->in ? "inbound" : "outbound",
+				    .protocol = firewall_protocol_name(q->protocol)};
+	const struct reach_step *decisive = row.report.steps;
 
-	reach_diagnose(q, &r);
-	for (decisive = r.steps; decisive->result != r.result;)
+	reach_diagnose(q, &row.report);
+	while (decisive->result != row.report.result)
 		decisive++;
-	pack_map(p);
-	pack_kv_str(p, "name", q->vm);
-	pack_kv_str(p, "direction", q->in ? "inbound" : "outbound");
-	pack_kv_str(p, "address", r.address[0] ? r.address : NULL);
-	pack_kv_str(p, "protocol", firewall_protocol_name(q->protocol));
-	pack_kv_str(p, "network", r.nic ? r.nic->network : NULL);
-	pack_kv_str(p, "reachable", verdicts[r.result]);
-	pack_kv_str(p, "step", r.result == REACH_PASSED ? NULL : decisive->name);
-	pack_steps(&r, p);
-	pack_end(p);
+	row.verdict = verdicts[row.report.result];
+	row.decisive = row.report.result == REACH_PASSED ? nullptr : decisive->name;
+	result_pack(p, &diagnosis_result, &row);
 }
 
 static void run_cb(uv_work_t *work)
@@ -81,7 +96,7 @@ static void begin(struct api *api, struct request *r, void (*run)(struct inquiry
 	if (rc == 0 && run == diagnose)
 		rc = inquiry_read_target(i, &e);
 	if (rc < 0) {
-		ctl_answer(r, rc, e.text, NULL);
+		ctl_fail_with(r, rc, e.text, &e.keys);
 		free(i);
 		return;
 	}
@@ -114,9 +129,11 @@ static const struct param params_drops[] = {VM_NAME, {0}};
 
 static const struct method methods[] = {
 	{"vm.reach", METHOD_GUEST, VERB_OPERATE, "vm", params_reach, .is_strict = true, .scope = SCOPE_NAMED,
-	 .local = method_reach, .summary = "Find the first step at which the VM's connection to or from a host fails"},
+	 .local = method_reach, .summary = "Find the first step at which the VM's connection to or from a host fails",
+	 .result = &diagnosis_result},
 	{"vm.drops", METHOD_GUEST, VERB_READ, "vm", params_drops, .is_strict = true, .scope = SCOPE_NAMED,
-	 .local = method_drops, .summary = "List the last packets that the VM's NICs have dropped"},
+	 .local = method_drops, .summary = "List the last packets that the VM's NICs have dropped",
+	 .result = &drop_list_result},
 	{0},
 };
 

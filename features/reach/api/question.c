@@ -218,10 +218,12 @@ static int find_peer_named(struct inquiry *i, struct err *e)
 	if (!vm || !scope_shows(i->api, &i->request->who, "vm", q->host))
 		return 0;
 	spec_of_vm(i->api->store, vm->spec.name, &i->peer_spec);
-	if (!choose_address(i, vm, q->host))
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' %s", vm->spec.name,
-			       vm->owner ? "has no known IP address; check its network settings, or give the address"
-					 : "is not running (kedge vm start)");
+	if (!choose_address(i, vm, q->host)) {
+		(void)err_set(e, PROTO_E_CONFLICT, "VM '%s' %s", vm->spec.name,
+			      vm->owner ? "has no known IP address; check its network settings, or give the address"
+					: "is not running");
+		return vm->owner ? e->code : err_suggest(e, e->code, "vm.start", vm->spec.name, " (kedge vm start)");
+	}
 	(void)mark_shared(q, &i->peer_spec, q->host);
 	take_peer(i, vm);
 	return 0;

@@ -28,6 +28,7 @@ struct inquiry {
 [[nodiscard]] int inquiry_read_target(struct inquiry *i, struct err *e);
 
 /* drop_list.c: [worker] the result of vm.drops. */
+extern const struct result drop_list_result;
 void inquiry_list_drops(struct inquiry *i, struct pack *out);
 
 #endif

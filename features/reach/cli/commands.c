@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge vm reach` and `kedge vm drops`. */
 #include "cli/feature.h"
+#include "cli/output/result_table.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define TEXT_BYTES 1024
 
 struct target {
 	char host[256], protocol[8];
@@ -53,19 +52,6 @@ static int ask_node(const struct args *args, const struct target *t, struct rpc_
 			answer, e);
 }
 
-static void print_steps(const struct msgpack_object *steps)
-{
-	static const char *const titles[] = {"STEP", "RESULT", "DETAIL"}, *const keys[] = {"step", "result", "text"};
-	char text[TEXT_BYTES];
-	struct table t;
-
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(steps); i++)
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_cell(&t, "%s", text_of(unpack_at(steps, i), keys[k], text, sizeof text));
-	table_print(&t, "");
-}
-
 static int conclude(const struct args *args, const char *target, const struct msgpack_object *result, struct err *e)
 {
 	const char *way = option_value(args, "--from") ? "from" : "to", *vm = args->words[0];
@@ -74,7 +60,7 @@ static int conclude(const struct args *args, const char *target, const struct ms
 	if (args->json)
 		print_json(result, 0);
 	else
-		print_steps(unpack_key(result, "steps"));
+		(void)result_view_print(&(struct result_view){"steps", .result = "ReachStep"}, result);
 	(void)text_of(result, "step", step, sizeof step);
 	if (strcmp(text_of(result, "reachable", verdict, sizeof verdict), "no") == 0)
 		return err_set(e, PROTO_E_CONFLICT, "vm %s: traffic %s %s fails at the step '%s'", vm, way, target,
@@ -108,28 +94,11 @@ static int reach(const struct args *args, struct err *e)
 	return rc;
 }
 
-static void print_drops(const struct msgpack_object *drops)
+static void add_age(struct table *t, const char *key, const struct msgpack_object *drop)
 {
-	static const char *const titles[] = {"NIC",    "LAST",        "DIRECTION", "PROTOCOL",
-					     "SOURCE", "DESTINATION", "PORT",      "REASON"};
-	static const char *const keys[] = {"direction", "protocol", "source", "destination"};
-	const struct msgpack_object *d;
-	char text[TEXT_BYTES];
-	struct table t;
+	const unsigned age = (unsigned)number_of(drop, key);
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (d = unpack_at(drops, i)); i++) {
-		const unsigned age = (unsigned)number_of(d, "age_seconds"), port = (unsigned)number_of(d, "port");
-
-		table_cell(&t, "%u", (unsigned)number_of(d, "nic"));
-		table_cell(&t, age < 120 ? "%u s ago" : "%u min ago", age < 120 ? age : age / 60);
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_cell(&t, "%s", *text_of(d, keys[k], text, sizeof text) ? text : "-");
-		(void)snprintf(text, sizeof text, "%u", port);
-		table_cell(&t, "%s", port ? text : "-");
-		table_cell(&t, "%s", text_of(d, "text", text, sizeof text));
-	}
-	table_print(&t, "");
+	table_cell(t, age < 120 ? "%u s ago" : "%u min ago", age < 120 ? age : age / 60);
 }
 
 static int drops(const struct args *args, struct err *e)
@@ -142,7 +111,8 @@ static int drops(const struct args *args, struct err *e)
 	else if (rc == 0 && unpack_count(unpack_key(answer.result, "drops")) == 0)
 		(void)printf("vm %s: no recent drops\n", args->words[0]);
 	else if (rc == 0)
-		print_drops(unpack_key(answer.result, "drops"));
+		(void)result_view_print(&(struct result_view){"drops", "DroppedPacket", .add_own_cell = add_age},
+					answer.result);
 	rpc_free(&answer);
 	return rc;
 }

@@ -53,11 +53,50 @@ void rehearsals_visit(struct api *api, const struct scheduler_node *node, rehear
 
 /* ---- rehearsal.list ---- */
 
+struct rehearsal_row {
+	const struct rehearsal *r;
+	const char *node, *result;
+	bool has_age;
+};
+
+#define S struct rehearsal_row
+static const struct result_key rehearsal_keys[] = {
+	{"node", RESULT_STRING, FROM(node), COLUMN(1, "NODE")},
+	{"kind", RESULT_STRING, VIA(r, kind), COLUMN(2, "KIND")},
+	{"name", RESULT_STRING, VIA(r, name), COLUMN(3, "NAME")},
+	{"result", RESULT_STRING, FROM(result), .values = "pending|passed|failed", COLUMN(4, "RESULT")},
+	{"age_s", RESULT_INTEGER, VIA(r, age_s), KNOWN(has_age), COLUMN(5, "AGE", COLUMN_OWN)},
+	{"cause", RESULT_STRING | OR_NULL, VIA(r, cause), COLUMN(6, "CAUSE")},
+	{0},
+};
+#undef S
+static const struct result rehearsal_result = {"Rehearsal", rehearsal_keys};
+
 struct list {
 	struct api *api;
 	struct pack *out;
-	uint64_t counts[REHEARSAL_FAILED + 1], due;
+	bool leads, is_complete, is_enabled;
+	uint64_t counts[REHEARSAL_FAILED + 1], due, round;
+	const char *failover;
+	char may_fail[NODE_TOLERANCE_BYTES];
 };
+
+#define S struct list
+static const struct result_key list_keys[] = {
+	{"rehearsals", RESULT_OBJECT | AS_STREAM, .of = &rehearsal_result, .help = "a follower has only its own"},
+	{"pending", RESULT_INTEGER, FROM(counts[REHEARSAL_PENDING]), WHEN(leads)},
+	{"passed", RESULT_INTEGER, FROM(counts[REHEARSAL_PASSED]), WHEN(leads)},
+	{"failed", RESULT_INTEGER, FROM(counts[REHEARSAL_FAILED]), WHEN(leads)},
+	{"complete", RESULT_BOOLEAN, FROM(is_complete)},
+	{"due_again", RESULT_INTEGER, FROM(due), WHEN(leads)},
+	{"enabled", RESULT_BOOLEAN, FROM(is_enabled), .help = "always true"},
+	{"round", RESULT_INTEGER, FROM(round), WHEN(leads)},
+	{"failover", RESULT_STRING, FROM(failover), KNOWN(leads), .values = "yes|unverified|no"},
+	{"may_fail", RESULT_STRING, FROM(may_fail), KNOWN(leads)},
+	{0},
+};
+#undef S
+static const struct result list_result = {"RehearsalList", list_keys};
 
 static void pack_cb(void *ctx, node_id_t node, const struct rehearsal *r)
 {
@@ -65,71 +104,46 @@ static void pack_cb(void *ctx, node_id_t node, const struct rehearsal *r)
 
 	l->counts[r->result]++;
 	l->due += r->is_due;
-	pack_map(l->out);
-	pack_kv_str(l->out, "node", node_profile(l->api->node, node)->name);
-	pack_kv_str(l->out, "kind", r->kind);
-	pack_kv_str(l->out, "name", r->name);
-	pack_kv_str(l->out, "result", rehearsal_result_name(r->result));
-	pack_key(l->out, "age_s");
-	if (r->result == REHEARSAL_PENDING)
-		pack_nil(l->out);
-	else
-		pack_u64(l->out, r->age_s);
-	pack_kv_str(l->out, "cause", r->cause[0] ? r->cause : NULL);
-	pack_end(l->out);
+	result_pack(l->out, &rehearsal_result,
+		    &(struct rehearsal_row){r, node_profile(l->api->node, node)->name, rehearsal_result_name(r->result),
+					    r->result != REHEARSAL_PENDING});
 }
 
 /* A follower has only its own records, and no answer. */
-static void pack_own(struct list *l)
+static void list_own(struct list *l)
 {
 	size_t n;
 	const struct rehearsal *records = node_rehearsals(l->api->node, l->api->self, &n);
 
-	pack_map(l->out);
-	pack_key(l->out, "rehearsals");
-	pack_array(l->out);
 	for (size_t i = 0; i < n; i++)
 		pack_cb(l, l->api->self, &records[i]);
-	pack_end(l->out);
-	pack_kv_bool(l->out, "complete", false);
-	pack_kv_bool(l->out, "enabled", true);
-	pack_kv_str(l->out, "failover", NULL);
-	pack_kv_str(l->out, "may_fail", NULL);
-	pack_end(l->out);
+}
+
+static void list_all(struct list *l)
+{
+	const struct scheduler_view *view = node_view_to_explain(l->api->node);
+	bool awaits_checks = false;
+
+	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
+		struct promise checks = {0};
+
+		rehearsals_visit(l->api, node, pack_cb, l);
+		standby_checks_judge(l->api, node_set_of(node->node), &checks);
+		awaits_checks |= checks.answer == PROMISE_UNVERIFIED;
+	}
+	l->is_complete = l->counts[REHEARSAL_PENDING] + l->due == 0 && !awaits_checks;
+	l->round = node_rehearsal_round(l->api->node);
+	l->failover = promise_answer_name(promise_of_cluster(l->api, l->may_fail));
 }
 
 static int method_list_rehearsals(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	struct list l = {.api = api, .out = out};
-	char may_fail[NODE_TOLERANCE_BYTES];
-	const struct scheduler_view *view;
-	bool awaits_checks = false;
+	struct list l = {api, out, node_leads(api->node), .is_enabled = true};
+	unsigned position = 0;
 
-	if (!node_leads(api->node)) {
-		pack_own(&l);
-		return 0;
-	}
-	view = node_view_to_explain(api->node);
-	pack_map(out);
-	pack_key(out, "rehearsals");
-	pack_array(out);
-	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
-		struct promise checks = {0};
-
-		rehearsals_visit(api, node, pack_cb, &l);
-		standby_checks_judge(api, node_set_of(node->node), &checks);
-		awaits_checks |= checks.answer == PROMISE_UNVERIFIED;
-	}
-	pack_end(out);
-	for (size_t i = 0; i < ARRAY_LEN(l.counts); i++)
-		pack_kv_u64(out, rehearsal_result_name(i), l.counts[i]);
-	pack_kv_bool(out, "complete", l.counts[REHEARSAL_PENDING] + l.due == 0 && !awaits_checks);
-	pack_kv_u64(out, "due_again", l.due);
-	pack_kv_bool(out, "enabled", true);
-	pack_kv_u64(out, "round", node_rehearsal_round(api->node));
-	pack_kv_str(out, "failover", promise_answer_name(promise_of_cluster(api, may_fail)));
-	pack_kv_str(out, "may_fail", may_fail);
-	pack_end(out);
+	(void)result_pack_until(out, &list_result, &l, &position);
+	(l.leads ? list_all : list_own)(&l);
+	(void)result_pack_until(out, &list_result, &l, &position);
 	return 0;
 }
 
@@ -141,6 +155,16 @@ static const struct param params_start[] = {
 	{0},
 };
 
+#define S struct list
+static const struct result_key round_keys[] = {
+	{"round", RESULT_INTEGER, FROM(round),
+	 .help = "the results are fresh once `rehearsal.list` has it and is `complete`; if that has a lower one, "
+		 "repeat the request with it"},
+	{0},
+};
+#undef S
+static const struct result round_result = {"RehearsalRound", round_keys};
+
 static int method_start(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	uint64_t round = 0;
@@ -149,17 +173,16 @@ static int method_start(struct api *api, const struct msgpack_object *params, st
 		return err_set(e, PROTO_E_INVALID,
 			       "only the leader can start rehearsals; repeat the request without stale");
 	(void)unpack_u64(unpack_key(params, "round"), &round);
-	pack_map(out);
-	pack_kv_u64(out, "round", node_request_rehearsals(api->node, round));
-	pack_end(out);
+	result_pack(out, &round_result, &(struct list){.round = node_request_rehearsals(api->node, round)});
 	return 0;
 }
 
 static const struct method methods[] = {
 	{"rehearsal.list", METHOD_READ, VERB_READ, "node", .read = method_list_rehearsals,
-	 .summary = "List what each node has rehearsed", .route = "GET /v1/rehearsals"},
+	 .summary = "List what each node has rehearsed", .route = "GET /v1/rehearsals", .result = &list_result},
 	{"rehearsal.start", METHOD_READ, VERB_OPERATE, "vm", params_start, .is_strict = true, .on_core = true,
-	 .read = method_start, .summary = "Make every node rehearse everything again", .route = "POST /v1/rehearsals"},
+	 .read = method_start, .summary = "Make every node rehearse everything again", .route = "POST /v1/rehearsals",
+	 .result = &round_result},
 	{0},
 };
 

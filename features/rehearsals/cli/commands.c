@@ -6,6 +6,7 @@
 #include "cli/client/follow.h"
 #include "cli/cluster/placement.h"
 #include "cli/feature.h"
+#include "cli/output/result_table.h"
 #include "cli/output/wording.h"
 
 #include <inttypes.h>
@@ -15,7 +16,7 @@
 #define POLL_EVERY (100 * USEC_PER_MS)
 #define PATIENCE   (120 * USEC_PER_SEC) /* longer than one trial */
 
-static void age_cell(struct table *t, const struct msgpack_object *row)
+static void age_cell(struct table *t, const char *, const struct msgpack_object *row)
 {
 	char span[SPAN_TEXT_BYTES];
 	uint64_t age_s;
@@ -28,24 +29,12 @@ static void age_cell(struct table *t, const struct msgpack_object *row)
 
 static void print_list(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"NODE", "KIND", "NAME", "RESULT", "AGE", "CAUSE"};
-	static const char *const keys[] = {"node", "kind", "name", "result"};
-	const struct msgpack_object *row;
 	char text[ANSWER_BYTES_MAX];
-	struct table t;
 
-	if (unpack_count(unpack_key(result, "rehearsals")) > 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; (row = unpack_at(unpack_key(result, "rehearsals"), i)); i++) {
-			for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-				table_text_cell(&t, row, keys[k]);
-			age_cell(&t, row);
-			table_text_cell(&t, row, "cause");
-		}
-		table_print(&t, "");
-	} else {
-		(void)puts("No available node has anything to rehearse.");
-	}
+	(void)result_view_print(&(struct result_view){"rehearsals", "Rehearsal",
+						      "No available node has anything to rehearse.",
+						      .add_own_cell = age_cell},
+				result);
 	(void)printf("\n%s\n", wording_of(text_of(result, "may_fail", text, sizeof text)));
 }
 

@@ -4,6 +4,7 @@
 
 #include "net/lan/lan.h"
 #include "net/lan/links.h"
+#include "proto/result.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -28,6 +29,21 @@
 #define ECHO_WAIT    (200 * USEC_PER_MS)
 #define MTU_MAX      9216U
 
+struct check_row {
+	const char *check, *result, *detail, *remedy;
+};
+
+#define S struct check_row
+static const struct result_key node_check_keys[] = {
+	{"check", RESULT_STRING, FROM(check)},
+	{"result", RESULT_STRING, FROM(result), .values = "ok|unknown|warning|failed"},
+	{"detail", RESULT_STRING, FROM(detail)},
+	{"remedy", RESULT_STRING | OR_NULL, FROM(remedy)},
+	{0},
+};
+#undef S
+const struct result node_check_result = {"NodeCheck", node_check_keys};
+
 void check_pack(struct pack *p, const char *check, enum check_result result, const char *remedy, const char *format,
 		...)
 {
@@ -38,12 +54,8 @@ void check_pack(struct pack *p, const char *check, enum check_result result, con
 	va_start(args, format);
 	(void)vsnprintf(detail, sizeof detail, format, args);
 	va_end(args);
-	pack_map(p);
-	pack_kv_str(p, "check", check);
-	pack_kv_str(p, "result", results[result]);
-	pack_kv_str(p, "detail", detail);
-	pack_kv_str(p, "remedy", result == CHECK_PASSED ? NULL : remedy);
-	pack_end(p);
+	result_pack(p, &node_check_result,
+		    &(struct check_row){check, results[result], detail, result == CHECK_PASSED ? nullptr : remedy});
 }
 
 void check_sync(const char *directory, struct pack *p)

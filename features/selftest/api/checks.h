@@ -8,6 +8,8 @@
 
 enum check_result { CHECK_PASSED, CHECK_UNKNOWN, CHECK_WARNING, CHECK_FAILED };
 
+extern const struct result node_check_result;
+
 /* @remedy is omitted from a check that has passed. */
 void check_pack(struct pack *p, const char *check, enum check_result result, const char *remedy, const char *format,
 		...) KEDGE_PRINTF(5, 6);

@@ -25,7 +25,18 @@ struct run {
 	size_t n_peers;
 	struct buf result;
 	struct pack pack;
+	unsigned position;
+	usec_t ended;
 };
+
+#define S struct run
+static const struct result_key checks_keys[] = {
+	{"checks", RESULT_OBJECT | AS_STREAM, .of = &node_check_result},
+	{"time_us", RESULT_INTEGER, FROM(ended), .help = "the node's clock, since 1970"},
+	{0},
+};
+#undef S
+static const struct result checks_result = {"NodeCheckList", checks_keys};
 
 static void check_kvm(const struct peer_node_info *info, struct pack *p)
 {
@@ -102,9 +113,8 @@ static void done_cb(uv_work_t *work, int)
 {
 	struct run *r = work->data;
 
-	pack_end(&r->pack);
-	pack_kv_u64(&r->pack, "time_us", clock_wall());
-	pack_end(&r->pack);
+	r->ended = clock_wall();
+	(void)result_pack_until(&r->pack, &checks_result, r, &r->position);
 	*(bool *)feature_state(r->api, selftest_feature) = false;
 	ctl_answer(r->request, 0, NULL, &r->result);
 	buf_free(&r->result);
@@ -129,9 +139,7 @@ static void method_selftest(struct api *api, struct request *request)
 	for (size_t i = 0, n = store_hosts(api->store, r->peers, NODES_MAX); i < n; i++)
 		if (r->peers[i].node != api->self && net_peer_is_up(api->net, r->peers[i].node))
 			r->peers[r->n_peers++] = r->peers[i];
-	pack_map(&r->pack);
-	pack_key(&r->pack, "checks");
-	pack_array(&r->pack);
+	(void)result_pack_until(&r->pack, &checks_result, r, &r->position);
 	if (node_own_info(api->node)->memory_bytes)
 		check_kvm(node_own_info(api->node), &r->pack);
 	check_witnesses(api, &r->pack);
@@ -140,7 +148,7 @@ static void method_selftest(struct api *api, struct request *request)
 
 static const struct method methods[] = {
 	{"node.selftest", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true, .local = method_selftest,
-	 .summary = "Check the node's KVM, disks and network"},
+	 .summary = "Check the node's KVM, disks and network", .result = &checks_result},
 	{0},
 };
 

@@ -33,6 +33,25 @@ static int read_deadline(const struct msgpack_object *params, usec_t *ret, struc
 	return 0;
 }
 
+struct power_row {
+	const char *node, *phase;
+	const struct sleep_watch *watch;
+	const struct store_sleep *record;
+};
+
+#define S struct power_row
+static const struct result_key power_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"sleep", RESULT_STRING, FROM(phase),
+	 .values = "awake|arming|copying|draining|powering-off|asleep|waking|missing"},
+	{"progress", RESULT_STRING | OR_NULL, VIA(watch, progress)},
+	{"failure", RESULT_STRING | OR_NULL, VIA(record, failure)},
+	{"wake_tested", RESULT_BOOLEAN, VIA(record, is_proven)},
+	{0},
+};
+#undef S
+static const struct result power_result = {"NodePower", power_keys};
+
 static int method_power(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	const struct sleep_watch *w = sleep_of(api)->watches;
@@ -43,13 +62,8 @@ static int method_power(struct api *api, const struct msgpack_object *params, st
 		return e->code;
 	store_sleep(api->store, node.node, &record);
 	w = w && w[node.node].revision == record.revision ? &w[node.node] : NULL;
-	pack_map(out);
-	pack_kv_str(out, "node", node.name);
-	pack_kv_str(out, "sleep", store_sleep_phase_name(record.phase));
-	pack_kv_str(out, "progress", w && w->progress[0] ? w->progress : NULL);
-	pack_kv_str(out, "failure", record.failure[0] ? record.failure : NULL);
-	pack_kv_bool(out, "wake_tested", record.is_proven);
-	pack_end(out);
+	result_pack(out, &power_result,
+		    &(struct power_row){node.name, store_sleep_phase_name(record.phase), w, &record});
 	return 0;
 }
 
@@ -109,7 +123,8 @@ static int method_wake(struct api *api, const struct msgpack_object *params, str
 	if (!is_on && r->phase < SLEEP_STOPPING)
 		return err_set(e, PROTO_E_CONFLICT, "node '%s' is down, not asleep; power it on by hand", node.name);
 	if (!is_on && node_holds_vms(api->node))
-		return err_set(e, PROTO_E_CONFLICT, "the site is shut down; run kedge site resume first");
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "the site is shut down"), "site.resume", nullptr,
+				   "; run kedge site resume first");
 	r->phase = is_on ? SLEEP_AWAKE : SLEEP_WAKING;
 	r->failure[0] = '\0';
 	(void)snprintf(next.event, sizeof next.event, "%s by %.63s", is_on ? "sleep cancelled" : "wake requested",
@@ -118,27 +133,38 @@ static int method_wake(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
+struct arming {
+	char macs[SLEEP_MACS_BYTES], problem[REASON_BYTES_MAX];
+};
+
+#define S struct arming
+static const struct result_key arming_keys[] = {
+	{"macs", RESULT_STRING, FROM(macs)},
+	{"problem", RESULT_STRING, FROM(problem), .help = "empty if Wake-on-LAN is armed"},
+	{0},
+};
+#undef S
+static const struct result arming_result = {"WakeOnLan", arming_keys};
+
 static int method_arm(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	char macs[SLEEP_MACS_BYTES] = "", problem[REASON_BYTES_MAX] = "";
+	struct arming row = {0};
 	struct err failure = {0};
 
-	if (wol_arm(api->config->listen, macs, &failure) < 0)
-		text_fit(problem, sizeof problem, failure.text);
-	pack_map(out);
-	pack_kv_str(out, "macs", macs);
-	pack_kv_str(out, "problem", problem);
-	pack_end(out);
+	if (wol_arm(api->config->listen, row.macs, &failure) < 0)
+		text_fit(row.problem, sizeof row.problem, failure.text);
+	result_pack(out, &arming_result, &row);
 	return 0;
 }
 
 const struct method sleep_methods[] = {
 	{"node.sleep", METHOD_DERIVED, VERB_ADMINISTER, "node", params_sleep, .is_strict = true, .change = method_sleep,
-	 .applied = method_power, .summary = "Empty the node and power it off"},
+	 .applied = method_power, .summary = "Empty the node and power it off", .result = &power_result},
 	{"node.wake", METHOD_DERIVED, VERB_ADMINISTER, "node", params_wake, .is_strict = true, .change = method_wake,
-	 .applied = method_power, .summary = "Power on the node by Wake-on-LAN"},
+	 .applied = method_power, .summary = "Power on the node by Wake-on-LAN", .result = &power_result},
 	{"node.power", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_power,
-	 .summary = "Read the progress of the node's sleep"},
-	{"node.arm", METHOD_NODE, VERB_REPORT, "node", .is_internal = true, .read = method_arm},
+	 .summary = "Read the progress of the node's sleep", .result = &power_result},
+	{"node.arm", METHOD_NODE, VERB_REPORT, "node", .is_internal = true, .read = method_arm,
+	 .result = &arming_result},
 	{0},
 };

@@ -286,13 +286,16 @@ void acme_close(struct acme *a)
 
 /* ---- shown ---- */
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
-
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
+#define S struct store_acme
+static const struct result_key acme_status_keys[] = {
+	{"acme_attempted", RESULT_TIME, FROM(attempted), WHEN(attempted)},
+	{"acme_expires", RESULT_TIME | OR_NULL, FROM(expires), WHEN(attempted)},
+	{"acme_failures", RESULT_INTEGER, FROM(failures), WHEN(attempted)},
+	{"acme_error", RESULT_STRING, FROM(error), WHEN(attempted), KNOWN(failures)},
+	{0},
+};
+#undef S
+const struct result acme_status_result = {"WebServerStatus", acme_status_keys};
 
 void acme_pack_status(struct api *api, const char *name, struct pack *p)
 {
@@ -300,14 +303,7 @@ void acme_pack_status(struct api *api, const char *name, struct pack *p)
 	struct buf bytes = {0};
 
 	store_acme(api->store, name, &last, &bytes);
-	pack_map(p);
-	if (last.attempted) {
-		pack_time(p, "acme_attempted", last.attempted);
-		pack_time(p, "acme_expires", last.expires);
-		pack_kv_u64(p, "acme_failures", last.failures);
-		pack_kv_str(p, "acme_error", last.failures ? last.error : NULL);
-	}
-	pack_end(p);
+	result_pack(p, &acme_status_result, &last);
 	buf_free(&bytes);
 }
 

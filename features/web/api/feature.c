@@ -12,7 +12,8 @@ static const struct kind_ops *const kinds[] = {&web_server_ops, NULL};
 /* clang-format off */
 static const struct method methods[] = {
 	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show,
-	 .after = "upload.end", .summary = "Read the state of a node's web server"},
+	 .after = "upload.end", .summary = "Read the state of a node's web server",
+	 .result = &web_show_result},
 	{0},
 };
 /* clang-format on */

@@ -288,54 +288,74 @@ const char *web_outage(const struct web *w)
 	return w->failing_since && clock_boottime() - w->failing_since >= OUTAGE_AFTER ? problem_of(w) : "";
 }
 
-static void pack_certificate(const struct web *w, const struct buf *issued, struct pack *out)
+struct certificate_row {
+	char fingerprint[DIGEST_BYTES_MAX];
+	usec_t expires;
+	bool is_known, is_own;
+};
+
+#define S struct certificate_row
+static const struct result_key certificate_keys[] = {
+	{"sha256", RESULT_STRING, FROM(fingerprint)},
+	{"expires", RESULT_TIME, FROM(expires)},
+	{"own", RESULT_BOOLEAN, FROM(is_own), .help = "it was supplied or ordered, not issued by the cluster"},
+	{0},
+};
+#undef S
+static const struct result certificate_result = {"WebCertificate", certificate_keys};
+
+struct server_row {
+	const struct web *w;
+	const char *node, *settings, *problem;
+	bool is_ready;
+	char address[ADDRESS_BYTES_MAX], management_address[ADDRESS_BYTES_MAX];
+	struct certificate_row certificate, management;
+};
+
+#define S struct server_row
+static const struct result_key web_show_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"address", RESULT_STRING, FROM(address)},
+	{"settings", RESULT_STRING | OR_NULL, FROM(settings), .help = "the `web-server` that applies"},
+	{"enabled", RESULT_BOOLEAN, VIA(w, is_enabled)},
+	{"ready", RESULT_BOOLEAN, FROM(is_ready)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
+	{"certificate", RESULT_OBJECT, FROM(certificate), KNOWN(certificate.is_known), .of = &certificate_result},
+	{"management_address", RESULT_STRING | OR_ABSENT, FROM(management_address)},
+	{"management_certificate", RESULT_OBJECT, FROM(management), WHEN(management_address),
+	 KNOWN(management.is_known), .of = &certificate_result},
+	{0},
+};
+#undef S
+const struct result web_show_result = {"NodeWebServer", web_show_keys};
+
+static void describe_certificate(const struct web *w, const struct buf *issued, struct certificate_row *ret)
 {
 	struct buf own = own_certificate(w);
 	const struct buf *cert = own.len > 0 ? &own : issued;
-	char fingerprint[DIGEST_BYTES_MAX], time[32];
-	usec_t expires;
 
-	if (!w->is_enabled || net_pki_inspect(cert, NULL, &expires, NULL) < 0 ||
-	    net_pki_fingerprint(cert, fingerprint, NULL) < 0) {
-		pack_nil(out);
-		return;
-	}
-	clock_format(expires, time, sizeof time);
-	pack_map(out);
-	pack_kv_str(out, "sha256", fingerprint);
-	pack_kv_str(out, "expires", time);
-	pack_kv_bool(out, "own", own.len > 0);
-	pack_end(out);
+	ret->is_own = own.len > 0;
+	ret->is_known = w->is_enabled && net_pki_inspect(cert, NULL, &ret->expires, NULL) >= 0 &&
+			net_pki_fingerprint(cert, ret->fingerprint, NULL) >= 0;
 }
 
-int method_web_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+int method_web_show(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
 	struct web *w = web_state(api)->web;
-	const char *problem = problem_of(w);
-	char address[ADDRESS_BYTES_MAX];
+	struct server_row row = {w, api->name, .problem = problem_of(w)};
 
-	(void)params;
-	(void)e;
 	refresh(w);
-	find_address(api, address);
-	pack_map(out);
-	pack_kv_str(out, "node", api->name);
-	pack_kv_str(out, "address", address);
-	pack_kv_str(out, "settings", w->spec ? w->settings : NULL);
-	pack_kv_bool(out, "enabled", w->is_enabled);
-	pack_kv_bool(out, "ready",
-		     w->is_enabled && w->next_renewal && !w->is_renewing && web_link_setup(w->link) == w->version &&
-			     w->version);
-	pack_kv_str(out, "problem", problem[0] ? problem : NULL);
-	pack_key(out, "certificate");
-	pack_certificate(w, &w->cert, out);
+	find_address(api, row.address);
+	row.settings = w->spec ? w->settings : nullptr;
+	row.is_ready = w->is_enabled && w->next_renewal && !w->is_renewing && web_link_setup(w->link) == w->version &&
+		       w->version;
+	describe_certificate(w, &w->cert, &row.certificate);
 	if (w->management.spec.address[0]) {
-		(void)snprintf(address, sizeof address, "%s:%u", w->management.spec.address, w->management.spec.port);
-		pack_kv_str(out, "management_address", address);
-		pack_key(out, "management_certificate");
-		pack_certificate(w, &w->management.cert, out);
+		(void)snprintf(row.management_address, sizeof row.management_address, "%s:%u",
+			       w->management.spec.address, w->management.spec.port);
+		describe_certificate(w, &w->management.cert, &row.management);
 	}
-	pack_end(out);
+	result_pack(out, &web_show_result, &row);
 	return 0;
 }
 

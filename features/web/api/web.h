@@ -11,6 +11,7 @@ struct trouble_list;
 struct web_gateway;
 
 /* web.c: the method web.show. */
+extern const struct result web_show_result;
 int method_web_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* kinds/web_server.c: append the private key in an object's @stored write-only fields. */
@@ -21,6 +22,7 @@ void web_server_find_alerts(struct trouble_list *l);
 struct acme *acme_new(struct api *api);
 void acme_step(struct acme *a, usec_t now);
 void acme_close(struct acme *a);
+extern const struct result acme_status_result;
 /* Of the web-server @name. */
 void acme_pack_status(struct api *api, const char *name, struct pack *p);
 void acme_find_alert(struct trouble_list *l, const char *name);

@@ -20,17 +20,27 @@ static unsigned count_open(struct api *api)
 	return count;
 }
 
+struct count_row {
+	unsigned open;
+};
+
+#define S struct count_row
+static const struct result_key count_keys[] = {
+	{"open", RESULT_INTEGER, FROM(open), .help = "the unfinished chores"},
+	{0},
+};
+#undef S
+static const struct result count_result = {"ChoreCount", count_keys};
+
 static int method_count(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	pack_map(out);
-	pack_kv_u64(out, "open", count_open(api));
-	pack_end(out);
+	result_pack(out, &count_result, &(struct count_row){count_open(api)});
 	return 0;
 }
 
 static const struct method methods[] = {
 	{"chore.count", METHOD_READ, VERB_READ, "chore", .is_strict = true, .read = method_count,
-	 .route = "GET /v1/open-chores", .summary = "Count the unfinished chores"},
+	 .route = "GET /v1/open-chores", .summary = "Count the unfinished chores", .result = &count_result},
 	{0},
 };
 

@@ -113,5 +113,6 @@ const struct kind_ops load_balancer_ops = {
 	.validate = validate,
 	.references = pack_references,
 	.status = pack_status,
+	.status_result = &balancer_status_result,
 	.readiness = judge,
 };

@@ -53,6 +53,20 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 	service_judge(api, MANAGEMENT_KIND, name, r);
 }
 
+struct status_row {
+	struct holder_row holder;
+	const char *url;
+};
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"", RESULT_KEYS, FROM(holder), .of = &service_holder_result},
+	{"url", RESULT_STRING, FROM(url)},
+	{0},
+};
+#undef S
+static const struct result status_result = {"ManagementAddressStatus", status_keys};
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	struct management_spec spec = {0};
@@ -64,10 +78,7 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	store_status_load(api->store, MANAGEMENT_KIND, name, &service_status_type, &status);
 	if (!status.up && !status.error[0]) /* the holder has not confirmed it yet */
 		status.holder = 0;
-	pack_map(p);
-	service_pack_holder(api, &status, p);
-	pack_kv_str(p, "url", url);
-	pack_end(p);
+	result_pack(p, &status_result, &(struct status_row){service_describe_holder(api, &status), url});
 }
 
 const struct kind_ops management_ops = {
@@ -77,5 +88,6 @@ const struct kind_ops management_ops = {
 	.is_planned_last = true,
 	.validate = validate,
 	.status = pack_status,
+	.status_result = &status_result,
 	.readiness = judge,
 };

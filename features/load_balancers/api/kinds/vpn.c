@@ -137,5 +137,6 @@ const struct kind_ops vpn_ops = {
 	.is_planned_last = true,
 	.validate = validate,
 	.status = pack_status,
+	.status_result = &vpn_status_result,
 	.readiness = judge,
 };

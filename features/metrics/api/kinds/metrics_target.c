@@ -7,21 +7,27 @@
 
 #include <string.h>
 
+struct status_row {
+	const struct metrics_push_status *push; /* NULL on a follower */
+};
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"last_success", RESULT_TIME | OR_NULL, VIA(push, succeeded_wall), WHEN(push)},
+	{"failures", RESULT_INTEGER, VIA(push, failures), WHEN(push), .help = "in a row"},
+	{"error", RESULT_STRING | OR_NULL, VIA(push, error), WHEN(push)},
+	{0},
+};
+#undef S
+static const struct result status_result = {"MetricsTargetStatus", status_keys};
+
 static void status(struct api *api, const char *name, struct pack *p)
 {
 	const struct metrics_push_status *s;
-	char succeeded[32];
 
-	pack_map(p);
-	for (size_t i = 0; (s = metrics_push_status(metrics_state(api)->metrics, i)) && node_leads(api->node); i++) {
-		if (strcmp(s->name, name) != 0)
-			continue;
-		clock_format(s->succeeded_wall, succeeded, sizeof succeeded);
-		pack_kv_str(p, "last_success", s->succeeded_wall ? succeeded : NULL);
-		pack_kv_u64(p, "failures", s->failures);
-		pack_kv_str(p, "error", s->error[0] ? s->error : NULL);
-	}
-	pack_end(p);
+	for (size_t i = 0; (s = metrics_push_status(metrics_state(api)->metrics, i)) && strcmp(s->name, name) != 0; i++)
+		;
+	result_pack(p, &status_result, &(struct status_row){node_leads(api->node) ? s : nullptr});
 }
 
 /* A target makes the leader connect to any address, so only administrators may define one. */
@@ -30,4 +36,5 @@ const struct kind_ops metrics_target_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = METRICS_TARGETS_MAX,
 	.status = status,
+	.status_result = &status_result,
 };

@@ -6,5 +6,7 @@
 #include "features/notification/kinds/notification.h"
 
 /* Only for administrators: a URL makes the nodes connect somewhere, and often contains a credential. */
-const struct kind_ops notification_ops = {
-	.kind = &notification_kind, .limit = NOTIFICATIONS_MAX, .status = notifier_pack_status};
+const struct kind_ops notification_ops = {.kind = &notification_kind,
+					  .limit = NOTIFICATIONS_MAX,
+					  .status = notifier_pack_status,
+					  .status_result = &notification_status_result};

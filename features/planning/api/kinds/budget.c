@@ -8,19 +8,21 @@
 
 #include <string.h>
 
+#define S struct budget_status
+static const struct result_key status_keys[] = {
+	{"spent", RESULT_NUMBER, FROM(spent), KNOWN(has_prices), .help = "in this month"},
+	{0},
+};
+#undef S
+static const struct result status_result = {"BudgetStatus", status_keys};
+
 static void status(struct api *api, const char *name, struct pack *p)
 {
 	const struct budget_status *b;
 
 	for (size_t i = 0; (b = planning_budget(metrics_state(api)->metrics, i)) && strcmp(b->name, name) != 0; i++)
 		;
-	pack_map(p);
-	pack_key(p, "spent");
-	if (b && b->has_prices)
-		pack_double(p, b->spent);
-	else
-		pack_nil(p);
-	pack_end(p);
+	result_pack(p, &status_result, b ? b : &(struct budget_status){0});
 }
 
 const struct kind_ops budget_ops = {
@@ -28,4 +30,5 @@ const struct kind_ops budget_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BUDGETS_MAX,
 	.status = status,
+	.status_result = &status_result,
 };

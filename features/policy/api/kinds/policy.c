@@ -89,4 +89,5 @@ const struct kind_ops policy_ops = {
 	.concerns = concerns,
 	.redact = redact,
 	.status = compliance_pack_status,
+	.status_result = &policy_status_result,
 };

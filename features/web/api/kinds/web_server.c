@@ -66,4 +66,5 @@ const struct kind_ops web_server_ops = {
 	.limit = NODES_MAX + 1,
 	.validate = validate,
 	.status = acme_pack_status,
+	.status_result = &acme_status_result,
 };

@@ -4,6 +4,67 @@
 export type Json = string | number | boolean | null | undefined | Json[] | Doc;
 export interface Doc { [key: string]: Json }
 
+export type Abandonment = {
+  volumes: StrandedVolume[];
+};
+
+export type Advice = {
+  kind: 'vm' | 'volume' | 'image'; name: string; finding: 'idle' | 'oversized' | 'starved' | 'unused'; reason: string;
+  command: string;
+};
+
+export type AdviceList = {
+  advice: Advice[]; vms_with_short_history: number; outdated?: boolean;
+};
+
+export type Assessment = {
+  site: string; time: string; notice: string; checks: AssessmentCheck[]; manual: number; passed: number;
+  failed: number; outdated?: boolean;
+};
+
+export type AssessmentCheck = {
+  section: string; id: string; pci_dss: string | null; title: string; result: 'passed' | 'failed' | 'manual';
+  evidence: string; remedy: string | null;
+};
+
+export type AvailabilityReport = {
+  target: number; rows: MonthlyAvailability[]; outdated?: boolean;
+};
+
+export type BalanceMove = {
+  vm: string; from: string; to: string; reason: string; command: string; text: string; replica_from: string | null;
+  replica_to: string | null;
+};
+
+export type BalanceNode = {
+  name: string; available: boolean; load: number | null; load_after: number | null; temperature: number | null;
+  overheating: boolean; replicas: number; spare: boolean; needed_because: string | null;
+  overloaded_because: string | null;
+};
+
+export type BalancePlan = {
+  mode: string; strategy: string; threshold: number; partial: boolean; deferred: boolean; nodes: BalanceNode[];
+  moves: BalanceMove[]; replica_moves: BalanceMove[]; has_reserve_after: boolean; applying: boolean;
+  moving: string | null; waiting: string | null; moved: number; failure: string | null; outdated?: boolean;
+};
+
+export type BlockDevice = {
+  id: string; name: string; parent: string | null; size_bytes: number; model: string | null; serial: string | null;
+  content: string | null; label: string | null; use: string | null;
+};
+
+export type BlockDeviceList = {
+  disks: BlockDevice[]; change: DiskChange | null; outdated?: boolean;
+};
+
+export type BudgetStatus = {
+  spent: number | null;
+};
+
+export type CapacityForecast = {
+  start: number; step_sec: number; history_hours_min: number; resources: ResourceForecast[]; outdated?: boolean;
+};
+
 export type Change = {
   kind: string; name: string; action: 'create' | 'update' | 'none'; fields?: ChangedField[]; restart?: boolean;
   taken?: TakenVolume[]; deleted_uuid?: string; networks?: string[];
@@ -18,6 +79,34 @@ export type Changes = {
   effects_omitted?: number;
 };
 
+export type ClearedDiskErrors = {
+  cleared: number; outdated?: boolean;
+};
+
+export type ComplianceResult = {
+  kind: string; name: string; project: string | null; result: 'passed' | 'violated' | 'exempted' | 'unchecked';
+  evidence: string; skipped_disks?: string[]; exempt_until: string | null; exemption_reason: string | null;
+};
+
+export type ComplianceResultList = {
+  results: ComplianceResult[]; next: string | null; outdated?: boolean;
+};
+
+export type ComplianceSummary = {
+  policies: number; violations: number; exempted: number; outdated?: boolean;
+};
+
+export type DiskChange = {
+  pool: string; disk: string; state: 'running' | 'done' | 'failed'; error: string | null; outdated?: boolean;
+};
+
+export type DiskHealth = {
+  name: string; model: string | null; serial: string | null; has_volumes: boolean; has_state: boolean;
+  health: 'unknown' | 'ok' | 'warning' | 'degraded' | 'failed'; problem: string | null; failed_in?: string;
+  health_age_sec: number | null; temperature_celsius: number | null; wear_percent: number | null;
+  bad_sectors: number | null;
+};
+
 export type Document = {
   kind: string; name: string; project: string; uid: number | null; revision: number | null; owner: Reference | null;
   text: string;
@@ -27,12 +116,136 @@ export type DocumentList = {
   documents: Document[]; next: string | null; outdated?: boolean;
 };
 
+export type DroppedPacket = {
+  nic: number; network: string; age_seconds: number; direction: string; protocol: string | null; source: string;
+  destination: string | null; port: number | null;
+  reason: 'rule' | 'no-rule' | 'priority-tag' | 'mac' | 'vlan' | 'address' | 'foreign-address' | 'bandwidth';
+  rule: number | null; text: string;
+};
+
+export type DroppedPacketList = {
+  name: string; drops: DroppedPacket[]; outdated?: boolean;
+};
+
 export type DryRun = {
   dry_run: boolean; effects?: Effect[]; effects_omitted?: number; warnings?: string[]; manual?: string[];
 };
 
 export type Effect = {
   effect: string; kind: string; name: string; text: string;
+};
+
+export type Failover = {
+  vm: string; from: string | null; to: string; time: string; phases: FailoverPhase[];
+};
+
+export type FailoverList = {
+  failovers: Failover[]; outdated?: boolean;
+};
+
+export type FailoverPhase = {
+  name: 'lease-expiry' | 'takeover' | 'start' | 'boot'; start_ms: number; duration_ms: number | null;
+};
+
+export type FixPrecondition = {
+  kind: string; name: string; revision: number;
+};
+
+export type FleetCompliance = {
+  policies: number; violations: number; exempted: number;
+};
+
+export type FleetLinkStatus = {
+  state: 'connected' | 'connecting' | 'unknown'; error: string | null;
+};
+
+export type FleetMonth = {
+  month: string; lowest: number; vm: string | null; vms: number; missed: number; interruptions: number;
+  incidents: number;
+};
+
+export type FleetOutcome = {
+  name: string; state: 'pending' | 'soaking' | 'passed' | 'refused' | 'alerted' | 'unknown'; reason: string | null;
+  previous?: string; drift?: string;
+};
+
+export type FleetOverview = {
+  sites: FleetSiteOverview[]; next: string | null; rollouts: FleetRolloutOverview[]; outdated?: boolean;
+};
+
+export type FleetPiece = {
+  size: number; data: string; outdated?: boolean;
+};
+
+export type FleetReport = {
+  role: string; delegate_identity: boolean; delegate_secrets: boolean; versions: string; nodes: number;
+  nodes_up: number; nodes_asleep: number; vms: number; vms_running: number; vms_not_up: number; alerts: number;
+  alert: string | null; backups: 'ok' | 'failing' | 'none'; failover: 'ok' | 'unverified' | 'at-risk' | null;
+  risk: string | null; level: number; witnesses?: number; updates: FleetUpdates; scan: FleetScan | null;
+  availability: FleetMonth[]; compliance: FleetCompliance | null;
+};
+
+export type FleetRevocation = {
+  user: string; id: string | null; by: string; created: string; state: 'starting' | 'open' | 'complete' | 'unmatched';
+  matched: boolean; counts: FleetRevocationCounts; sites?: FleetRevocationSite[];
+};
+
+export type FleetRevocationCounts = {
+  pending: number; offline: number; refused: number; outdated: number; failed: number; ended: number;
+  unmatched: number; removed: number;
+};
+
+export type FleetRevocationList = {
+  revocations: FleetRevocation[]; outdated?: boolean;
+};
+
+export type FleetRevocationSite = {
+  name: string | null;
+  state: 'pending' | 'offline' | 'refused' | 'outdated' | 'failed' | 'ended' | 'unmatched' | 'removed';
+  logins: number; sessions: number; tokens: number; id: string | null; reason: string | null;
+};
+
+export type FleetRolloutOverview = {
+  name: string; revision: number; state: 'running' | 'paused' | 'stopped' | 'complete'; ring: number | null;
+  revert: boolean; next_window: string | null; sites: number; passed: number; failed: number;
+  awaits_approval: boolean; blocked: boolean; reason: string | null;
+};
+
+export type FleetRolloutStatus = {
+  rebuilt?: string; state?: 'running' | 'stopped' | 'complete'; ring?: number; reason?: string | null;
+  awaits_approval?: boolean; blocked?: boolean; tolerate?: number; proven_revision?: number; lacks_values?: boolean;
+  lacks_sites?: boolean; has_rival?: boolean; site?: string; site_digest?: number; version?: number;
+  revision?: number; proven: number; inherited?: number; digests?: number[];
+};
+
+export type FleetScan = {
+  clean: number; vulnerable: number; unknown: number;
+};
+
+export type FleetSiteOverview = {
+  name: string; ring: number; health: 'ok' | 'warning' | 'critical' | 'offline' | 'unenrolled'; seen: string | null;
+  labels: Record<string, string>; report: FleetReport | null; rollouts: FleetOutcome[];
+};
+
+export type FleetSiteResponse = {
+  outdated?: boolean;
+};
+
+export type FleetSiteStatus = {
+  state: 'enrolled' | 'unenrolled';
+};
+
+export type FleetToken = {
+  token: string; expires: string;
+};
+
+export type FleetUpdates = {
+  pending: number | null; security: number | null; reboots: number;
+};
+
+export type GuestFileSystem = {
+  mount: string; type: string | null; serial: string | null; used_bytes: number; total_bytes: number;
+  space: 'fine' | 'low' | 'full';
 };
 
 export type Health = {
@@ -44,8 +257,72 @@ export type HealthList = {
   objects: ObjectHealth[]; outdated?: boolean;
 };
 
+export type HistorySeries = {
+  name: string; unit: 'ratio' | 'bytes' | 'bytes_per_second' | 'seconds' | 'count'; node?: string;
+  values: (number | null)[]; peaks?: (number | null)[];
+};
+
+export type HostInterface = {
+  name: string; type: string; state: 'up' | 'down' | 'no-carrier'; mac: string | null; mtu: number;
+  speed_mbit: number | null; addresses: string[]; member_of: string | null; parent: string | null;
+  vlan: number | null; bond_mode: string | null;
+};
+
+export type HostUpdateStatus = {
+  state: 'new' | 'checking' | 'downloading' | 'waiting' | 'installing' | 'done' | 'failed' | 'idle' | 'unknown';
+  target: string | null; remaining: string[]; error: string | null; next_run: string | null; left_out: string | null;
+};
+
+export type ImageSourceStatus = {
+  state: 'ready' | 'pending' | 'downloading' | 'failed'; job: string | null; error?: string | null;
+  reason?: string | null;
+};
+
 export type Impact = {
   effects?: Effect[]; effects_omitted?: number; outdated?: boolean;
+};
+
+export type ImportedFiles = {
+  id: string; name: string; action: 'created' | 'continued' | 'resynced' | 'kept' | 'refused'; text: string;
+};
+
+export type Incident = {
+  id: number;
+  cause: 'stop' | 'restart' | 'patch' | 'migration' | 'drain' | 'site-shutdown' | 'no-node' | 'start-failed' | 'exit' | 'unhealthy' | 'reset' | 'evicted' | 'disk' | 'frozen' | 'node-lost' | 'node-power' | 'site-power';
+  planned: boolean; severity: 'warning' | 'critical' | null; can_be_annotated: boolean; note: IncidentNote | null;
+  title: string; advice: string | null; start: string; end: string | null; duration_ms: number; vms: string[];
+};
+
+export type IncidentDetails = {
+  id: number;
+  cause: 'stop' | 'restart' | 'patch' | 'migration' | 'drain' | 'site-shutdown' | 'no-node' | 'start-failed' | 'exit' | 'unhealthy' | 'reset' | 'evicted' | 'disk' | 'frozen' | 'node-lost' | 'node-power' | 'site-power';
+  planned: boolean; severity: 'warning' | 'critical' | null; can_be_annotated: boolean; note: IncidentNote | null;
+  title: string; advice: string | null; start: string; end: string | null; duration_ms: number; vms: string[];
+  interruptions: Interruption[]; timeline: IncidentMoment[];
+};
+
+export type IncidentList = {
+  incidents: Incident[]; more: boolean; outdated?: boolean;
+};
+
+export type IncidentMoment = {
+  time: string; offset_ms: number; vm: string; text: string;
+};
+
+export type IncidentNote = {
+  text: string; by: string | null; window: string | null; time: string | null;
+};
+
+export type IncidentReport = {
+  incident: IncidentDetails; outdated?: boolean;
+};
+
+export type Interruption = {
+  vm: string; uuid: string; project: string; deleted: boolean;
+  cause: 'stop' | 'restart' | 'patch' | 'migration' | 'drain' | 'site-shutdown' | 'no-node' | 'start-failed' | 'exit' | 'unhealthy' | 'reset' | 'evicted' | 'disk' | 'frozen' | 'node-lost' | 'node-power' | 'site-power';
+  planned: boolean; detail: string | null; from: string | null; to: string | null; start: string;
+  uncertainty_ms: number; placed: string | null; booted: string | null; end: string | null;
+  ended_by: 'running' | 'network' | 'check' | 'superseded' | null; duration_ms: number;
 };
 
 export type Job = {
@@ -68,9 +345,90 @@ export type JobList = {
   jobs: Job[]; outdated?: boolean;
 };
 
+export type KeptReplica = {
+  name: string; discarded: boolean;
+};
+
+export type KeptReplicaList = {
+  volumes: KeptReplica[];
+};
+
+export type LoadBalancerStatus = {
+  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
+  up: number; down: number; backends: ServiceTarget[];
+};
+
+export type MaintenanceWindowStatus = {
+  state: 'open' | 'scheduled' | 'ended'; opens: string | null; closes: string | null;
+};
+
+export type ManagementAddressStatus = {
+  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
+  url: string;
+};
+
+export type MetricsHistory = {
+  start: number; step_sec: number; series: HistorySeries[]; outdated?: boolean;
+};
+
+export type MetricsTargetStatus = {
+  last_success?: string | null; failures?: number; error?: string | null;
+};
+
+export type MetricsText = {
+  text: string; outdated?: boolean;
+};
+
+export type MetricsTop = {
+  vms: VmLoad[]; nodes: NodeLoad[]; volumes?: VolumeLoad[]; outdated?: boolean;
+};
+
+export type MonthlyAvailability = {
+  vm: string; uuid: string; project: string; deleted: boolean; month: string; availability: number;
+  meets_target: boolean; interruptions: number; downtime_sec: number; expected_sec: number; planned_sec: number;
+  stopped_sec: number; notes: NotedInterruption[]; marked_planned_sec: number;
+};
+
+export type NodeCheck = {
+  check: string; result: 'ok' | 'unknown' | 'warning' | 'failed'; detail: string; remedy: string | null;
+};
+
+export type NodeCheckList = {
+  checks: NodeCheck[]; time_us: number; outdated?: boolean;
+};
+
+export type NodeDisks = {
+  volumes_disk: string | null; state_disk: string | null; errors: number; has_recent_errors: boolean;
+  is_failing: boolean; is_dead: boolean; is_unmounted: boolean; sync_us: number | null; is_slow: boolean;
+  unchecked_bytes: number; lacks_checksums: boolean; is_smart_stale: boolean; unused_bytes?: number;
+  pools?: PoolHealth[]; devices: DiskHealth[]; outdated?: boolean;
+};
+
 export type NodeDrain = {
   node: string; vms: number; ended: number; shutdown_timeout_sec: number; recording: boolean; has_lease: boolean;
   migrated: string[]; restarted: RestartedVm[]; migrating: string | null; outdated?: boolean;
+};
+
+export type NodeHardware = {
+  vendor: string | null; product: string | null; cpu_model: string | null; cpus: number; system: string | null;
+  kernel: string; uptime_sec: number; interfaces: HostInterface[]; outdated?: boolean;
+};
+
+export type NodeLoad = {
+  name: string; cpu: number | null; memory_used_bytes: number | null; memory_bytes: number | null;
+};
+
+export type NodeLog = {
+  node: string; text: string; outdated?: boolean;
+};
+
+export type NodePackages = {
+  release: string; packages: string; kernel: string; outdated?: boolean;
+};
+
+export type NodePower = {
+  node: string; sleep: 'awake' | 'arming' | 'copying' | 'draining' | 'powering-off' | 'asleep' | 'waking' | 'missing';
+  progress: string | null; failure: string | null; wake_tested: boolean; outdated?: boolean;
 };
 
 export type NodeReference = {
@@ -84,8 +442,80 @@ export type NodeRemoval = {
   outdated?: boolean;
 };
 
+export type NodeVersions = {
+  name: string; version: string | null; available: string | null; os: string | null; kernel: string | null;
+  qemu: string | null; pending: number | null; security: number | null; checked_sec_ago: number | null;
+  needs_reboot: boolean; is_checking: boolean; problem: string | null; image_age_sec: number | null;
+  previous: string | null;
+};
+
+export type NodeWebServer = {
+  node: string; address: string; settings: string | null; enabled: boolean; ready: boolean; problem: string | null;
+  certificate: WebCertificate | null; management_address?: string; management_certificate?: WebCertificate | null;
+  outdated?: boolean;
+};
+
+export type NotedInterruption = {
+  incident: number; planned: boolean; duration_sec: number; note: IncidentNote;
+};
+
+export type NotificationProbe = {
+  node: string; tested: boolean; error: string | null;
+};
+
+export type NotificationStatus = {
+  firing: boolean; last_sent: string | null; error: string | null; incidents_through: number;
+  last_incident: string | null; incident_error: string | null; last_summary: string | null;
+  summary_error: string | null; last_heartbeat: string | null; heartbeat_error: string | null;
+};
+
+export type NotificationTest = {
+  node: string; message: boolean; heartbeat: boolean; other_nodes: NotificationProbe[]; outdated?: boolean;
+};
+
 export type ObjectHealth = {
   kind: string; name: string; revision: number; health: Health;
+};
+
+export type PolicyFix = {
+  object: FixPrecondition; note: string | null; document?: Doc;
+};
+
+export type PolicyFixList = {
+  fixes: PolicyFix[]; next: string | null; outdated?: boolean;
+};
+
+export type PolicyStatus = {
+  passed?: number; violated?: number; exempted?: number;
+};
+
+export type Pool = {
+  name: string; state: 'checking' | 'ok' | 'failing' | 'unresponsive' | 'unmounted' | 'dead' | 'unknown';
+  size_bytes: number | null; used_bytes: number | null; free_bytes: number | null; reserved_bytes: number;
+  node: string; available_bytes: number | null; replicas: number; unused: UnusedFiles[];
+};
+
+export type PoolHealth = {
+  name: string; state: 'checking' | 'ok' | 'failing' | 'unresponsive' | 'unmounted' | 'dead' | 'unknown';
+  size_bytes: number | null; used_bytes: number | null; free_bytes: number | null; reserved_bytes: number;
+  errors: number;
+};
+
+export type PoolImport = {
+  volumes: ImportedFiles[];
+};
+
+export type PoolList = {
+  pools: Pool[]; outdated?: boolean;
+};
+
+export type ReachDiagnosis = {
+  name: string; direction: 'inbound' | 'outbound'; address: string | null; protocol: string; network: string | null;
+  reachable: 'yes' | 'unverified' | 'no'; step: string | null; steps: ReachStep[]; outdated?: boolean;
+};
+
+export type ReachStep = {
+  step: string; result: 'passed' | 'unverified' | 'failed'; text: string;
 };
 
 export type ReducedVolume = {
@@ -96,9 +526,29 @@ export type Reference = {
   kind: string; name: string;
 };
 
+export type Rehearsal = {
+  node: string; kind: string; name: string; result: 'pending' | 'passed' | 'failed'; age_s: number | null;
+  cause: string | null;
+};
+
+export type RehearsalList = {
+  rehearsals: Rehearsal[]; pending?: number; passed?: number; failed?: number; complete: boolean; due_again?: number;
+  enabled: boolean; round?: number; failover: 'yes' | 'unverified' | 'no' | null; may_fail: string | null;
+  outdated?: boolean;
+};
+
+export type RehearsalRound = {
+  round: number; outdated?: boolean;
+};
+
 export type Resource = {
   kind: string; name: string; project: string; uid: number | null; revision: number | null; owner: Reference | null;
   used_by: Reference[]; spec: Doc; status: Doc; health: Health; outdated?: boolean;
+};
+
+export type ResourceForecast = {
+  name: string; pool?: string; target?: string; unit: 'count' | 'bytes' | 'ratio'; current: number | null;
+  limit: number | null; history: (number | null)[]; forecast: Trend | null; history_hours: number;
 };
 
 export type ResourceList = {
@@ -109,19 +559,127 @@ export type RestartedVm = {
   vm: string; reason: string;
 };
 
+export type SelftestFinding = {
+  node: string; check: string; result: 'ok' | 'unknown' | 'warning' | 'failed'; detail: string; remedy: string | null;
+};
+
+export type SelftestReport = {
+  state: 'none' | 'running' | 'done' | 'failed'; finished: string | null; error: string | null;
+  checks: SelftestFinding[]; outdated?: boolean;
+};
+
+export type ServiceTarget = {
+  name: string; state: 'up' | 'down' | 'checking' | 'withheld'; reason: string | null;
+};
+
+export type SiteVersions = {
+  nodes: NodeVersions[]; witness?: WitnessVersion; outdated?: boolean;
+};
+
+export type StrandedVolume = {
+  name: string; vm: string | null; forced: boolean; node: string | null;
+  replica: 'unchanged' | 'outdated' | 'half-resynced' | 'incomplete' | 'none'; outdated_since: string | null;
+  newest_backup: string | null; text: string;
+};
+
 export type TakenVolume = {
   disk: string; firmware?: boolean; volume: string; used: string | null; created: string | null; age_sec: number;
+};
+
+export type Task = {
+  id: string | null; kind: string; object: string; project: string | null; summary: string;
+  state: 'pending' | 'running' | 'succeeded' | 'failed' | 'cancelled'; node: string | null; attempt: number;
+  percent?: number; done_bytes?: number; total_bytes?: number; point_time?: string; waiting?: string;
+  error: string | null; warning: string | null; result?: string; actor: string | null; created: string | null;
+  updated: string | null; next_attempt?: string | null;
+};
+
+export type TaskList = {
+  active: number; tasks: Task[]; outdated?: boolean;
+};
+
+export type Trend = {
+  weekly: boolean; trend_per_day: number | null; expected: (number | null)[]; limit_in_hours: number | null;
+  high: (number | null)[]; limit_earliest_in_hours: number | null; low: (number | null)[]; error: number | null;
+  baseline_error: number | null; within_range: number | null;
+};
+
+export type UnusedFiles = {
+  id: string; content: 'replica' | 'incomplete' | 'damaged' | 'snapshots' | 'unknown'; is_set_aside: boolean;
+  volume: string | null; vm: string | null; project: string | null; from_node: string | null;
+  from_cluster: string | null; encrypted: boolean; size_bytes: number; used_bytes: number; written: string | null;
+};
+
+export type UsageDay = {
+  date: string; vm_hours: number; vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number;
+  energy_kwh: number | null; cost: number | null; availability: number | null; downtime_sec: number;
+  meets_target: boolean | null;
+};
+
+export type UsageFigures = {
+  vm_hours: number; vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number; energy_kwh: number | null;
+  cost: number | null; availability: number | null; downtime_sec: number; meets_target: boolean | null;
+};
+
+export type UsageGroup = {
+  name: string | null; vm_hours: number; vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number;
+  energy_kwh: number | null; cost: number | null; availability: number | null; downtime_sec: number;
+  meets_target: boolean | null;
+};
+
+export type UsageReport = {
+  since: string; before: string; label: string | null; currency: string | null; availability_target: number;
+  days: UsageDay[]; measured_hours: number; groups: UsageGroup[]; total: UsageFigures; outdated?: boolean;
+};
+
+export type VmInside = {
+  time: string | null; os: string | null; kernel: string | null; memory_bytes?: number;
+  memory_available_bytes?: number; file_systems: GuestFileSystem[]; console: string | null; outdated?: boolean;
+};
+
+export type VmLoad = {
+  name: string; node: string; cpu: number | null; memory_bytes: number | null; disk_read: number | null;
+  disk_write: number | null; net_receive: number | null; net_transmit: number | null; cpu_wait: number | null;
+  cpu_throttled: number | null; disk_wait: number | null; disk_throttled: number | null; disk_latency: number | null;
+  waits_for: string | null; guest_memory_bytes?: number; spoofed_frames?: number; dropped_inbound?: number;
+  dropped_outbound?: number;
 };
 
 export type VmStarted = {
   warning?: string;
 };
 
+export type VolumeLoad = {
+  name: string; allocated_bytes: number | null; disk_read: number | null; disk_write: number | null;
+  iops: number | null; disk_latency: number | null; waits_for: string | null;
+};
+
+export type VpnStatus = {
+  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
+  up: number; down: number; public_key: string | null; tunnels: ServiceTarget[];
+};
+
+export type WakeOnLan = {
+  macs: string; problem: string; outdated?: boolean;
+};
+
+export type WebCertificate = {
+  sha256: string; expires: string; own: boolean;
+};
+
+export type WebServerStatus = {
+  acme_attempted?: string; acme_expires?: string | null; acme_failures?: number; acme_error?: string | null;
+};
+
+export type WitnessVersion = {
+  name: string; version: string | null;
+};
+
 export interface Results {
-  'access.list': Record<string, never>; 'advice.list': Record<string, never>; 'alert.silence': Record<string, never>;
+  'access.list': Record<string, never>; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
   'alert.unsilence': Record<string, never>; 'api.describe': Record<string, never>; 'apply': Changes;
   'audit.list': Record<string, never>; 'audit.verify': Record<string, never>;
-  'availability.report': Record<string, never>; 'backup-target.test': Record<string, never>;
+  'availability.report': AvailabilityReport; 'backup-target.test': Record<string, never>;
   'backup.adopt': Record<string, never>; 'backup.clone': Record<string, never>;
   'backup.destroy': Record<string, never>; 'backup.drill': Record<string, never>;
   'backup.export': Record<string, never>; 'backup.export_key': Record<string, never>;
@@ -130,25 +688,23 @@ export interface Results {
   'backup.points': Record<string, never>; 'backup.prune': Record<string, never>;
   'backup.release': Record<string, never>; 'backup.restore': Record<string, never>;
   'backup.rollback': Record<string, never>; 'backup.run': Record<string, never>;
-  'backup.verify': Record<string, never>; 'balance.apply': Record<string, never>;
-  'balance.show': Record<string, never>; 'capacity.forecast': Record<string, never>;
-  'capacity.show': Record<string, never>; 'capacity.simulate': Record<string, never>;
-  'cert.list': Record<string, never>; 'cert.pin': Record<string, never>; 'cert.record': Record<string, never>;
-  'cert.revoke': Record<string, never>; 'cert.rotate_ca': Record<string, never>;
-  'compliance.assess': Record<string, never>; 'compliance.fixes': Record<string, never>;
-  'compliance.results': Record<string, never>; 'compliance.scan': Record<string, never>;
-  'compliance.summary': Record<string, never>; 'compliance.vulnerabilities': Record<string, never>;
-  'delete': Record<string, never>; 'directory-user.reset': Record<string, never>;
-  'directory-user.unlock': Record<string, never>; 'disk.close': Record<string, never>;
-  'disk.io': Record<string, never>; 'disk.open': Record<string, never>; 'disk.status': Record<string, never>;
-  'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun; 'dry_run.backup.adopt': DryRun;
-  'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun;
-  'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun;
-  'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun;
-  'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun;
-  'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun;
-  'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun;
-  'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
+  'backup.verify': Record<string, never>; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
+  'capacity.forecast': CapacityForecast; 'capacity.show': Record<string, never>;
+  'capacity.simulate': Record<string, never>; 'cert.list': Record<string, never>; 'cert.pin': Record<string, never>;
+  'cert.record': Record<string, never>; 'cert.revoke': Record<string, never>; 'cert.rotate_ca': Record<string, never>;
+  'compliance.assess': Assessment; 'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList;
+  'compliance.scan': Record<string, never>; 'compliance.summary': ComplianceSummary;
+  'compliance.vulnerabilities': Record<string, never>; 'delete': Record<string, never>;
+  'directory-user.reset': Record<string, never>; 'directory-user.unlock': Record<string, never>;
+  'disk.close': Record<string, never>; 'disk.io': Record<string, never>; 'disk.open': Record<string, never>;
+  'disk.status': Record<string, never>; 'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun;
+  'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun;
+  'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun;
+  'dry_run.backup.forget': DryRun; 'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun;
+  'dry_run.backup.restore': DryRun; 'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun;
+  'dry_run.backup.verify': DryRun; 'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun;
+  'dry_run.cert.revoke': DryRun; 'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun;
+  'dry_run.delete': DryRun; 'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
   'dry_run.encryption.rewrap': DryRun; 'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun;
   'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun;
   'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun;
@@ -172,58 +728,55 @@ export interface Results {
   'dry_run.volume.export': DryRun; 'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun;
   'dry_run.volume.unexport': DryRun; 'dry_run.volume.unlock': DryRun; 'dry_run.volume.verify': DryRun;
   'encryption.recovery_key': Record<string, never>; 'encryption.rewrap': Record<string, never>;
-  'encryption.status': Record<string, never>; 'events': Record<string, never>; 'failover.list': Record<string, never>;
-  'fleet-link.read': Record<string, never>; 'fleet-rollout.approve': Record<string, never>;
-  'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': Record<string, never>;
-  'fleet-site.token': Record<string, never>; 'fleet.cancel_revocation': Record<string, never>;
-  'fleet.revocations': Record<string, never>; 'fleet.revoke': Record<string, never>;
-  'fleet.status': Record<string, never>; 'get': DocumentList; 'image.capture': Record<string, never>;
-  'image.catalog': Record<string, never>; 'image.convert': Record<string, never>; 'image.download': JobId;
-  'image.have': Record<string, never>; 'image.install': Record<string, never>; 'image.list': Record<string, never>;
-  'image.rm': Record<string, never>; 'incident.annotate': Record<string, never>;
-  'incident.list': Record<string, never>; 'incident.show': Record<string, never>; 'job.cancel': JobId;
-  'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': Record<string, never>;
+  'encryption.status': Record<string, never>; 'events': Record<string, never>; 'failover.list': FailoverList;
+  'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
+  'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
+  'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
+  'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList;
+  'image.capture': Record<string, never>; 'image.catalog': Record<string, never>;
+  'image.convert': Record<string, never>; 'image.download': JobId; 'image.have': Record<string, never>;
+  'image.install': Record<string, never>; 'image.list': Record<string, never>; 'image.rm': Record<string, never>;
+  'incident.annotate': Record<string, never>; 'incident.list': IncidentList; 'incident.show': IncidentReport;
+  'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': Record<string, never>;
   'login.end': Record<string, never>; 'login.list': Record<string, never>; 'login.revoke': Record<string, never>;
-  'metrics': Record<string, never>; 'metrics.history': Record<string, never>; 'metrics.top': Record<string, never>;
-  'network.list': Record<string, never>; 'node.abandon': Record<string, never>; 'node.address': Record<string, never>;
-  'node.block_devices': Record<string, never>; 'node.check_updates': Record<string, never>;
-  'node.clear_disk_errors': Record<string, never>; 'node.create_pool': Record<string, never>;
-  'node.devices': Record<string, never>; 'node.discard_kept': Record<string, never>;
-  'node.disks': Record<string, never>; 'node.drain': NodeDrain; 'node.evacuate': Record<string, never>;
-  'node.fence_ack': Record<string, never>; 'node.hardware': Record<string, never>;
-  'node.last_selftest': Record<string, never>; 'node.list': Record<string, never>; 'node.logs': Record<string, never>;
-  'node.mount_pool': Record<string, never>; 'node.packages': Record<string, never>;
-  'node.power': Record<string, never>; 'node.reboot': Record<string, never>; 'node.removal': NodeRemoval;
-  'node.remove': Record<string, never>; 'node.selftest': Record<string, never>;
-  'node.set_aside': Record<string, never>; 'node.show': Record<string, never>; 'node.shutdown': Record<string, never>;
-  'node.sleep': Record<string, never>; 'node.start_selftest': Record<string, never>;
-  'node.take_back': Record<string, never>; 'node.undrain': NodeDrain; 'node.wake': Record<string, never>;
-  'notification.test': Record<string, never>; 'patch-plan.cancel': Record<string, never>;
-  'patch-plan.run': Record<string, never>; 'pool.import': Record<string, never>; 'pool.list': Record<string, never>;
-  'pool.show': Record<string, never>; 'project.list': Record<string, never>; 'recovery.plan': Record<string, never>;
-  'recovery.run': Record<string, never>; 'recovery.skip': Record<string, never>;
-  'rehearsal.list': Record<string, never>; 'rehearsal.start': Record<string, never>; 'resource.apply': Changes;
-  'resource.get': Resource; 'resource.health': HealthList; 'resource.impact': Impact; 'resource.list': ResourceList;
+  'metrics': MetricsText; 'metrics.history': MetricsHistory; 'metrics.top': MetricsTop;
+  'network.list': Record<string, never>; 'node.abandon': Abandonment; 'node.address': Record<string, never>;
+  'node.block_devices': BlockDeviceList; 'node.check_updates': Record<string, never>;
+  'node.clear_disk_errors': ClearedDiskErrors; 'node.create_pool': DiskChange; 'node.devices': Record<string, never>;
+  'node.discard_kept': KeptReplicaList; 'node.disks': NodeDisks; 'node.drain': NodeDrain;
+  'node.evacuate': Record<string, never>; 'node.fence_ack': Record<string, never>; 'node.hardware': NodeHardware;
+  'node.last_selftest': SelftestReport; 'node.list': Record<string, never>; 'node.logs': NodeLog;
+  'node.mount_pool': DiskChange; 'node.packages': NodePackages; 'node.power': NodePower;
+  'node.reboot': Record<string, never>; 'node.removal': NodeRemoval; 'node.remove': Record<string, never>;
+  'node.selftest': NodeCheckList; 'node.set_aside': Record<string, never>; 'node.show': Record<string, never>;
+  'node.shutdown': Record<string, never>; 'node.sleep': NodePower; 'node.start_selftest': SelftestReport;
+  'node.take_back': Record<string, never>; 'node.undrain': NodeDrain; 'node.wake': NodePower;
+  'notification.test': NotificationTest; 'patch-plan.cancel': Record<string, never>;
+  'patch-plan.run': Record<string, never>; 'pool.import': PoolImport; 'pool.list': PoolList; 'pool.show': PoolList;
+  'project.list': Record<string, never>; 'recovery.plan': Record<string, never>;
+  'recovery.run': Record<string, never>; 'recovery.skip': Record<string, never>; 'rehearsal.list': RehearsalList;
+  'rehearsal.start': RehearsalRound; 'resource.apply': Changes; 'resource.get': Resource;
+  'resource.health': HealthList; 'resource.impact': Impact; 'resource.list': ResourceList;
   'site.cancel_reboot': Record<string, never>; 'site.end_test': Record<string, never>;
   'site.failover': Record<string, never>; 'site.handover': Record<string, never>;
   'site.reboot': Record<string, never>; 'site.rebuild': Record<string, never>;
   'site.rebuild_plan': Record<string, never>; 'site.resume': Record<string, never>;
   'site.show': Record<string, never>; 'site.shutdown': Record<string, never>; 'site.sync': Record<string, never>;
-  'site.test': Record<string, never>; 'site.versions': Record<string, never>; 'site.vms': Record<string, never>;
+  'site.test': Record<string, never>; 'site.versions': SiteVersions; 'site.vms': Record<string, never>;
   'source.sync': Record<string, never>; 'stack.list': Record<string, never>; 'status': Record<string, never>;
-  'task.list': Record<string, never>; 'timing.set': Record<string, never>; 'timing.show': Record<string, never>;
-  'token.create': Record<string, never>; 'token.seed': Record<string, never>; 'usage.report': Record<string, never>;
+  'task.list': TaskList; 'timing.set': Record<string, never>; 'timing.show': Record<string, never>;
+  'token.create': Record<string, never>; 'token.seed': Record<string, never>; 'usage.report': UsageReport;
   'user.activity': Record<string, never>; 'user.change_password': Record<string, never>;
   'user.enrol_totp': Record<string, never>; 'user.new_totp': Record<string, never>;
   'user.password': Record<string, never>; 'user.remove_totp': Record<string, never>;
   'user.reset_totp': Record<string, never>; 'user.set_totp': Record<string, never>;
   'user.token': Record<string, never>; 'user.unlock': Record<string, never>; 'vm-set.drained': Record<string, never>;
   'vm.agent': Record<string, never>; 'vm.cancel_move': Record<string, never>; 'vm.console': Record<string, never>;
-  'vm.deleted': Record<string, never>; 'vm.drops': Record<string, never>; 'vm.encrypt': Record<string, never>;
+  'vm.deleted': Record<string, never>; 'vm.drops': DroppedPacketList; 'vm.encrypt': Record<string, never>;
   'vm.erase': Record<string, never>; 'vm.explain': Record<string, never>; 'vm.files': Record<string, never>;
-  'vm.inside': Record<string, never>; 'vm.isolate': Record<string, never>; 'vm.isolation': Record<string, never>;
+  'vm.inside': VmInside; 'vm.isolate': Record<string, never>; 'vm.isolation': Record<string, never>;
   'vm.kill': Record<string, never>; 'vm.list': Record<string, never>; 'vm.move': Record<string, never>;
-  'vm.patch': Record<string, never>; 'vm.reach': Record<string, never>; 'vm.reconnect': Record<string, never>;
+  'vm.patch': Record<string, never>; 'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>;
   'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>;
   'vm.screen': Record<string, never>; 'vm.show': Record<string, never>; 'vm.start': VmStarted;
   'vm.stop': Record<string, never>; 'vm.undelete': Record<string, never>; 'volume.attach': Record<string, never>;
@@ -231,5 +784,5 @@ export interface Results {
   'volume.export': Record<string, never>; 'volume.force': Record<string, never>; 'volume.list': Record<string, never>;
   'volume.set_aside': Record<string, never>; 'volume.show': Record<string, never>;
   'volume.unexport': Record<string, never>; 'volume.unlock': Record<string, never>;
-  'volume.verify': Record<string, never>; 'web.show': Record<string, never>;
+  'volume.verify': Record<string, never>; 'web.show': NodeWebServer;
 }
