@@ -24,6 +24,7 @@ kedge_library(backup SOURCES
   expiry.c
   export.c
   freezing.c
+  browse/results.c
   browse/session.c
   hardware.c
   job.c
@@ -34,6 +35,7 @@ kedge_library(backup SOURCES
   operation.c
   partial.c
   plan.c
+  point_list.c
   points.c
   probe.c
   rebuild/archive.c
@@ -89,7 +91,7 @@ kedge_library(backup SOURCES
   take.c
   task.c
   LINK kedge_job kedge_repository kedge_resource kedge_storage)
-kedge_program(kedge-files SOURCES browse/guestfs.c browse/main.c browse/names.c browse/tree.c
+kedge_program(kedge-files SOURCES browse/guestfs.c browse/main.c browse/names.c browse/results.c browse/tree.c
   LINK kedge_proto Threads::Threads ${CMAKE_DL_LIBS})
 kedge_install_beside(kedge-files)
 add_dependencies(kedge_backup kedge-backup kedge-files)

@@ -130,8 +130,6 @@ const struct target_usage *backups_usage_at(const struct backups *b, size_t i);
 const struct target_usage *backups_usage_of(const struct backups *b, const char *target);
 /* [any] Returns the used fraction of a target's space, from 0 to 1, or NaN if the target does not report its size. */
 float backup_used_share(const struct repository_space *space);
-/* [any] Packs the size, the free space and the recycle bin of a target into the open map of @p. */
-void backup_pack_space(const struct repository_space *space, struct pack *p);
 /* [any] Writes a warning about the target's recycle bin to @ret, without a remedy. Returns false if the target has no
  * recycle bin. */
 bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_TEXT_BYTES_MAX]);

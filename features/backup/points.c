@@ -5,6 +5,7 @@
 #include "features/snapshots/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
+#include "features/backup/point_list.h"
 #include "store/vms/condition.h"
 
 #include <errno.h>
@@ -13,18 +14,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#define POINTS_SHOWN_MAX            2000 /* the newest points; named snapshots are shown in addition */
-#define RESULT_BYTES_MAX            (FRAME_BYTES_MAX - (64u << 10))
 #define OUTAGE_REMEMBERED           (300 * USEC_PER_SEC)
 #define SUSPECT_PATIENCE_SEC        1
 #define NAMING_FOR                  (20 * USEC_PER_SEC)
 #define WARNINGS_MAX                16
 #define VOLUME_DEFINITION_BYTES_MAX (64u << 10)
-
-struct description {
-	char text[DESCRIPTION_BYTES_MAX];
-	bool is_settled;
-};
 
 struct search {
 	struct task *task;
@@ -471,77 +465,6 @@ static void describe_volumes(struct search *s)
 
 /* ---- answering ---- */
 
-static void pack_source(const struct backup_source *source, struct pack *p)
-{
-	char path[BACKUP_PATH_BYTES];
-
-	backup_path_format(source, path);
-	pack_kv_str(p, "vm", source->vm);
-	pack_kv_str(p, "uuid", source->key.uuid);
-	pack_kv_str(p, "target", source->key.target);
-	pack_kv_str(p, "cluster", source->cluster);
-	pack_kv_str(p, "repository", path);
-}
-
-static void pack_point(const struct search *s, const struct found_point *found, struct pack *p)
-{
-	const struct repository_point *point = &found->point;
-	char text[32];
-
-	clock_format(point->time, text, sizeof text);
-	pack_map(p);
-	pack_kv_str(p, "id", point->id);
-	pack_kv_str(p, "time", text);
-	pack_kv_bool(p, "reflink", point->has_shadows);
-	pack_kv_str(p, "snapshot", name_is_valid(point->name) ? point->name : NULL);
-	pack_kv_bool(p, "frozen", point->frozen);
-	pack_kv_bool(p, "freeze_failed", point->freeze_failed);
-	pack_kv_u64(p, "bytes", point->bytes);
-	pack_kv_u64(p, "added_bytes", point->added_bytes);
-	pack_kv_u64(p, "lost_bytes", point->lost_bytes);
-	skipped_pack(&point->skipped, p);
-	if (s->found.sources[found->source].directory[0] &&
-	    strcmp(s->found.sources[found->source].cluster, s->found.cluster) != 0)
-		pack_kv_bool(p, "renamed", true);
-	pack_kv_bool(p, "vm_exists", catalog_is_current(&s->found, found));
-	pack_source(&s->found.sources[found->source], p);
-	builtin_pack_holders(s->task, &s->found.sources[found->source].key, p);
-	pack_end(p);
-}
-
-static void pack_result(const struct search *s, struct pack *p)
-{
-	size_t omitted = 0;
-
-	pack_map(p);
-	pack_key(p, "points");
-	pack_array(p);
-	for (size_t i = 0; i < s->found.n_points; i++)
-		if ((s->found.points[i].point.name[0] || i + POINTS_SHOWN_MAX >= s->found.n_points) &&
-		    p->out->len < RESULT_BYTES_MAX)
-			pack_point(s, &s->found.points[i], p);
-		else
-			omitted++;
-	pack_end(p);
-	pack_key(p, "repositories");
-	pack_array(p);
-	for (size_t i = 0; i < s->found.n_sources && p->out->len < RESULT_BYTES_MAX; i++) {
-		pack_map(p);
-		pack_source(&s->found.sources[i], p);
-		if (s->descriptions[i].text[0])
-			pack_kv_str(p, "description", s->descriptions[i].text);
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_kv_u64(p, "omitted", omitted);
-	pack_key(p, "warnings");
-	pack_array(p);
-	for (size_t i = 0; i < s->n_warnings; i++)
-		pack_str(p, s->warnings[i].text);
-	pack_end(p);
-	pack_end(p);
-}
-
 /* Fails if the volume @source has become a VM's disk, which ends its own points. */
 static int check_not_disk_cb(struct task *t, void *arg)
 {
@@ -578,7 +501,7 @@ void points_run(struct task *t)
 	if (rc == 0 && !t->query.at[0])
 		describe_volumes(s);
 	if (rc == 0)
-		pack_result(s, &(struct pack){.out = &t->answer});
+		point_list_pack(t, &(struct point_list){&s->found, s->descriptions, s->warnings, .n_warnings = s->n_warnings});
 	free(s->descriptions);
 	free(s->rows);
 	free(s->found.sources);

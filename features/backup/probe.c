@@ -5,6 +5,7 @@
 #include "features/backup/internal.h"
 #include "features/planning/planning.h"
 #include "store/backups/verified.h"
+#include "features/backup/results.h"
 
 #include <errno.h>
 #include <math.h>
@@ -25,6 +26,7 @@ struct hosts {
 };
 
 struct findings {
+	const struct hosts *hosts;
 	struct repository_space space;
 	struct err other_cluster; /* the first error from listing another cluster's directory */
 };
@@ -85,14 +87,15 @@ bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_T
 	return space->recycle_bin[0] != '\0';
 }
 
-void backup_pack_space(const struct repository_space *space, struct pack *p)
-{
-	if (space->total_bytes) {
-		pack_kv_u64(p, "total_bytes", space->total_bytes);
-		pack_kv_u64(p, "free_bytes", space->free_bytes);
-	}
-	pack_kv_str(p, "recycle_bin", space->recycle_bin[0] ? space->recycle_bin : NULL);
-}
+#define S struct repository_space
+static const struct result_key target_space_keys[] = {
+	{"total_bytes", RESULT_INTEGER | OR_ABSENT, FROM(total_bytes), .help = "absent if the target does not report it"},
+	{"free_bytes", RESULT_INTEGER, FROM(free_bytes), WHEN(total_bytes)},
+	{"recycle_bin", RESULT_STRING | OR_NULL, FROM(recycle_bin)},
+	{0},
+};
+#undef S
+const struct result target_space_result = {"TargetSpace", target_space_keys};
 
 /* Stores the space that a probe has measured, from the struct repository_result @arg, unless the target has changed
  * since. */
@@ -288,28 +291,56 @@ static int record_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static void pack_findings(const struct findings *found, struct pack *p)
+struct node_row {
+	const char *name;
+	bool is_tested;
+};
+
+#define S struct node_row
+static const struct result_key node_keys[] = {
+	{"node", RESULT_STRING, FROM(name)},
+	{"tested", RESULT_BOOLEAN, FROM(is_tested), .help = "false if the node is down"},
+	{0},
+};
+#undef S
+static const struct result node_result = {"TargetTestNode", node_keys};
+
+static void put_nodes(const void *row, struct result_out *out)
+{
+	const struct hosts *hosts = ((const struct findings *)row)->hosts;
+
+	for (const struct store_node *host = hosts->v; host < hosts->v + hosts->n; host++)
+		result_put_row(out, &(struct node_row){host->name, hosts->up & node_set_of(host->node)});
+}
+
+static void put_warnings(const void *row, struct result_out *out)
 {
 	char bin[BACKUP_TEXT_BYTES_MAX], text[sizeof bin + sizeof BIN_REMEDY + 2];
+	const struct findings *found = row;
 
-	backup_pack_space(&found->space, p);
-	pack_key(p, "warnings");
-	pack_array(p);
 	if (backup_describe_bin(&found->space, bin)) {
 		(void)snprintf(text, sizeof text, "%s; " BIN_REMEDY, bin);
-		pack_str(p, text);
+		result_put_text(out, text);
 	}
 	if (found->other_cluster.code)
-		pack_str(p, found->other_cluster.text);
-	pack_end(p);
+		result_put_text(out, found->other_cluster.text);
 }
+
+#define S struct findings
+static const struct result_key target_test_keys[] = {
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &node_result},
+	{"", RESULT_KEYS, FROM(space), .of = &target_space_result},
+	{"warnings", RESULT_STRING | AS_LIST, .put = put_warnings},
+	{0},
+};
+#undef S
+const struct result target_test_result = {"TargetTest", target_test_keys};
 
 /* The task body of backup-target.test: tests the target, records its health, and answers with the findings. */
 static void test_run(struct task *t)
 {
-	struct pack p = {.out = &t->answer};
-	struct findings found = {0};
 	struct hosts hosts;
+	struct findings found = {.hosts = &hosts};
 	int rc = task_call(t, hosts_cb, &hosts);
 
 	if (rc < 0)
@@ -320,18 +351,7 @@ static void test_run(struct task *t)
 		t->error.code = PROTO_E_CONFLICT;
 		return;
 	}
-	pack_map(&p);
-	pack_key(&p, "nodes");
-	pack_array(&p);
-	for (size_t i = 0; i < hosts.n; i++) {
-		pack_map(&p);
-		pack_kv_str(&p, "node", hosts.v[i].name);
-		pack_kv_bool(&p, "tested", hosts.up & node_set_of(hosts.v[i].node));
-		pack_end(&p);
-	}
-	pack_end(&p);
-	pack_findings(&found, &p);
-	pack_end(&p);
+	result_encode(&target_test_result, &found, &t->answer);
 }
 
 void backups_test_target(struct backups *b, struct request *r, const struct backup_query *query)

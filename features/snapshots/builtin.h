@@ -73,9 +73,8 @@ bool builtin_leave_full_nodes(struct task *t, uint32_t points);
 /* Commits @action, which is SNAPSHOT_RELEASE or SNAPSHOT_DROP. Afterwards the task no longer owns the repository, even
  * if the commit has failed. */
 [[nodiscard]] int builtin_end_ownership(struct task *t, enum snapshot_action action);
-/* Packs the key `holders`, with the nodes that hold the repository @key. Does nothing for other targets than the
- * built-in one. */
-void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p);
+/* Returns the nodes that hold the repository @key, or NULL for other targets than the built-in one. */
+const struct builtin_holders *builtin_find_holders(struct task *t, const struct repository_key *key);
 
 /* ---- former.c ---- */
 

@@ -127,24 +127,16 @@ static int holders_cb(struct task *t, void *)
 	return 0;
 }
 
-void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p)
+const struct builtin_holders *builtin_find_holders(struct task *t, const struct repository_key *key)
 {
 	struct builtin_task *known = &t->builtin;
 
 	if (!store_target_is_builtin(key->target))
-		return;
+		return nullptr;
 	if (strcmp(known->holders_of, key->uuid) != 0) {
 		memcpy(known->holders_of, key->uuid, sizeof known->holders_of);
 		if (task_call(t, holders_cb, NULL) < 0)
 			known->holders.n = 0;
 	}
-	pack_key(p, "holders");
-	pack_array(p);
-	for (size_t i = 0; i < known->holders.n; i++) {
-		pack_map(p);
-		pack_kv_str(p, "node", known->holders.of[i].name);
-		pack_kv_bool(p, "available", known->holders.of[i].is_available);
-		pack_end(p);
-	}
-	pack_end(p);
+	return &known->holders;
 }

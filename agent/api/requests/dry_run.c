@@ -384,6 +384,7 @@ struct dry_run_row {
 	bool is_dry_run;
 	const struct buf *effects;
 	const struct msgpack_object *warnings, *manual;
+	const char *retention; /* only in the results that features/backup/repository.c packs */
 };
 
 static void put_warnings(const void *row, struct result_out *out)
@@ -400,6 +401,7 @@ static void put_manual(const void *row, struct result_out *out)
 #define S struct dry_run_row
 static const struct result_key dry_run_keys[] = {
 	{"dry_run", RESULT_BOOLEAN, FROM(is_dry_run)},
+	{"retention", RESULT_STRING | OR_ABSENT, FROM(retention), .help = "confirms `shorten` of `backup.prune`"},
 	{"", RESULT_KEYS, BEHIND(effects), .of = &effects_result},
 	{"warnings", RESULT_STRING | AS_LIST, .put = put_warnings, WHEN(warnings), .help = "as in the real result"},
 	{"manual", RESULT_STRING | AS_LIST, .put = put_manual, WHEN(manual), .help = "as in the real result"},
@@ -415,7 +417,7 @@ void dry_run_pack(const struct buf *effects, const struct buf *planned, struct p
 	if (planned && planned->len > 0)
 		CHECK(unpack_open(&u, planned->data, planned->len) == 0);
 	result_pack(out, &dry_run_result,
-		    &(struct dry_run_row){true, effects, unpack_key(u.root, "warnings"), unpack_key(u.root, "manual")});
+		    &(struct dry_run_row){true, effects, unpack_key(u.root, "warnings"), .manual = unpack_key(u.root, "manual")});
 	unpack_free(&u);
 }
 

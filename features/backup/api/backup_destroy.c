@@ -88,16 +88,13 @@ static int choose_row(struct api *api, const struct backup_source *wanted, struc
 
 int method_backup_destroy(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	struct pack result = {.out = &c->result};
 	struct store_repository row = {0};
 	struct backup_job job = {0};
 	struct store_job repeated;
 	char id[NAME_BYTES_MAX];
 
 	jobs_derive_id(params, id);
-	pack_map(&result);
-	pack_kv_str(&result, "id", id);
-	pack_end(&result);
+	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	if (backup_read_source(api, params, &job.source, e) < 0 || choose_row(api, &job.source, &row, e) < 0 ||

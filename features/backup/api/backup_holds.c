@@ -18,10 +18,21 @@ const struct param params_backup_release[] = {
 	{0},
 };
 
+struct backup_release {
+	uint64_t released;
+};
+
+#define S struct backup_release
+static const struct result_key backup_release_keys[] = {
+	{"released", RESULT_INTEGER, FROM(released), .help = "the number of holds, one for each target"},
+	{0},
+};
+#undef S
+const struct result backup_release_result = {"BackupRelease", backup_release_keys};
+
 int method_backup_release(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	char uuid[UUID_BYTES] = "", event[EVENT_BYTES_MAX];
-	struct pack result = {.out = &c->result};
 	struct backup_source wanted = {0};
 	struct store_repository row;
 	bool is_expected = false;
@@ -49,8 +60,6 @@ int method_backup_release(struct api *api, const struct msgpack_object *params, 
 	}
 	if (released == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "'%s' has no points on hold (kedge backup ls)", wanted.vm);
-	pack_map(&result);
-	pack_kv_u64(&result, "released", released);
-	pack_end(&result);
+	result_encode(&backup_release_result, &(struct backup_release){released}, &c->result);
 	return 0;
 }

@@ -262,14 +262,13 @@ int backup_read_point(struct api *api, const struct msgpack_object *params, stru
 
 /* ---- creating the job ---- */
 
-static void set_result(const char *id, struct change *c)
-{
-	struct pack p = {.out = &c->result};
-
-	pack_map(&p);
-	pack_kv_str(&p, "id", id);
-	pack_end(&p);
-}
+#define S struct job_reference
+static const struct result_key point_job_keys[] = {
+	{"id", RESULT_STRING | OR_ABSENT, FROM(id), .help = "of the job; a dry run has none"},
+	{0},
+};
+#undef S
+const struct result point_job_result = {"PointJobId", point_job_keys};
 
 int backup_create_job(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
 		      struct change *c, struct err *e)
@@ -281,7 +280,7 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 
 	CHECK(store_job_is_backup(kind)); /* only such jobs are assigned and run by this feature */
 	jobs_derive_id(params, id);
-	set_result(id, c);
+	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	rc = plan(api, params, &job, e);
@@ -392,11 +391,11 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 	if (find_row(api, params, &source, &row, e) < 0)
 		return e->code;
 	if (subject_kind(row.key.uuid) != SUBJECT_VM)
-		return err_set(e, PROTO_E_INVALID, "%s cannot boot; use kedge backup verify", row.vm);
+		return err_suggest(e, err_set(e, PROTO_E_INVALID, "%s cannot boot", row.vm), "backup.verify", row.vm, "; use kedge backup verify");
 	if (!row.newest_point[0])
-		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points (kedge backup run %s)", row.vm, row.vm);
+		return err_suggest(e, err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points", row.vm), "backup.run", row.vm, " (kedge backup run %s)", row.vm);
 	jobs_derive_id(params, id);
-	set_result(id, c);
+	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 	scope_enter(row.project, c);
 	backups_begin_drill(backup_state(api)->backups, id, &row, console, &c->bodies);
 	c->n_bodies += 2;
@@ -463,10 +462,8 @@ static int check_cannot_undelete(struct api *api, const struct backup_source *so
 
 	if (!store_deleted_vm(api->store, source->key.uuid, &vm) || store_deleted_check(api->store, &vm, NULL) < 0)
 		return 0;
-	return err_set(e, PROTO_E_EXISTS,
-		       "the disks of the deleted VM still exist, with its newest data; run `kedge vm undelete %s`, or "
-		       "restore a copy with --as NAME",
-		       vm.spec.name);
+	(void)err_set(e, PROTO_E_EXISTS, "the disks of the deleted VM still exist, with its newest data");
+	return err_suggest(e, PROTO_E_EXISTS, "vm.undelete", vm.spec.name, "; run `kedge vm undelete %s`, or restore a copy with --as NAME", vm.spec.name);
 }
 
 bool backup_wants_instant(const struct msgpack_object *params)

@@ -100,13 +100,21 @@ int method_backup_report(struct api *, const struct msgpack_object *params, stru
 	return add_commands(unpack_key(params, "commands"), c, e);
 }
 
-int method_backup_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+struct backup_applied {
+	uint64_t index;
+};
+
+#define S struct backup_applied
+static const struct result_key backup_applied_keys[] = {
+	{"index", RESULT_INTEGER, FROM(index), .help = "of the applied state"},
+	{0},
+};
+#undef S
+const struct result backup_applied_result = {"BackupApplied", backup_applied_keys};
+
+int method_backup_applied(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	(void)params;
-	(void)e;
-	pack_map(out);
-	pack_kv_u64(out, "index", store_applied(api->store));
-	pack_end(out);
+	result_pack(out, &backup_applied_result, &(struct backup_applied){store_applied(api->store)});
 	return 0;
 }
 

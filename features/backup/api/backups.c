@@ -60,8 +60,7 @@ int backup_check_condition(struct api *api, const struct store_vm *vm, const cha
 	case VM_IS_EXPORT:
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", name);
 	case VM_IS_DELETING:
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is being deleted; `kedge vm undelete` brings it back",
-			       name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "VM '%s' is being deleted", name), "vm.undelete", name, "; `kedge vm undelete` brings it back");
 	case VM_IS_ISOLATED_STANDBY:
 	case VM_IS_TEST_COPY:
 	case VM_IS_STANDBY:
@@ -124,30 +123,81 @@ void method_backup_points(struct api *api, struct request *r)
 		backups_query(backup_state(api)->backups, r, &query);
 }
 
-/* Packs the time @wall as a string under @key, or nil if @wall is 0. */
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
+struct drill_row {
+	usec_t passed;
+	uint64_t restore_ms, boot_ms, goal_ms;
+};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
+#define S struct drill_row
+static const struct result_key drill_keys[] = {
+	{"passed", RESULT_TIME, FROM(passed)},
+	{"restore_ms", RESULT_INTEGER, FROM(restore_ms)},
+	{"boot_ms", RESULT_INTEGER, FROM(boot_ms)},
+	{"goal_ms", RESULT_INTEGER, FROM(goal_ms)},
+	{0},
+};
+#undef S
+static const struct result drill_result = {"Drill", drill_keys};
 
-/* Packs the time and the durations of the last drill that passed, or nil if none has. */
-static void pack_drill(const struct store_drill *drill, const struct backup_rules *rules, struct pack *p)
-{
-	pack_key(p, "drill");
-	if (!drill->passed) {
-		pack_nil(p);
-		return;
-	}
-	pack_map(p);
-	pack_time(p, "passed", drill->passed);
-	pack_kv_u64(p, "restore_ms", drill->restore_time / USEC_PER_MS);
-	pack_kv_u64(p, "boot_ms", drill->boot_time / USEC_PER_MS);
-	pack_kv_u64(p, "goal_ms", backup_drill_goal(rules) / USEC_PER_MS);
-	pack_end(p);
-}
+struct backup_row {
+	const struct store_repository *row;
+	char path[BACKUP_PATH_BYTES];
+	bool exists, is_scheduled, is_overdue;
+	usec_t next_run, next_drill, verified_since, pruned;
+	uint32_t failures;
+	const char *problem, *hold, *prune_error, *earlier_retention;
+	struct drill_row drill;
+	struct skipped_disks skipped;
+};
+
+#define S struct backup_row
+static const struct result_key backup_keys[] = {
+	{"vm", RESULT_STRING, VIA(row, vm), COLUMN(1, "VM")},
+	{"project", RESULT_STRING | OR_NULL, VIA(row, project)},
+	{"vm_exists", RESULT_BOOLEAN, FROM(exists)},
+	{"target", RESULT_STRING, VIA(row, key.target), COLUMN(2, "TARGET")},
+	{"repository", RESULT_STRING, FROM(path)},
+	{"scheduled", RESULT_BOOLEAN, FROM(is_scheduled)},
+	{"overdue", RESULT_BOOLEAN, FROM(is_overdue)},
+	{"next_run", RESULT_TIME | OR_NULL, FROM(next_run), COLUMN(5, "NEXT")},
+	{"next_drill", RESULT_TIME | OR_NULL, FROM(next_drill)},
+	{"points", RESULT_INTEGER, VIA(row, points), COLUMN(3, "POINTS")},
+	{"newest", RESULT_TIME | OR_NULL, VIA(row, newest), COLUMN(4, "NEWEST")},
+	{"stored_bytes", RESULT_INTEGER, VIA(row, stored_bytes), COLUMN(6, "STORED", COLUMN_SIZE)},
+	{"failures", RESULT_INTEGER, FROM(failures)},
+	{"error", RESULT_STRING, VIA(row, error), KNOWN(failures), COLUMN(9, "STATE", COLUMN_OWN)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
+	{"damage", RESULT_STRING | OR_NULL, VIA(row, damage)},
+	{"hold", RESULT_STRING | OR_NULL, FROM(hold), .help = "why older points are kept after an unusual backup"},
+	{"verified", RESULT_TIME | OR_NULL, VIA(row, verified)},
+	{"sampled", RESULT_TIME | OR_NULL, VIA(row, sampled)},
+	{"verified_since", RESULT_TIME | OR_NULL | MAY_LACK, FROM(verified_since), COLUMN(7, "VERIFIED", COLUMN_OWN)},
+	{"pruned", RESULT_TIME | OR_NULL, FROM(pruned)},
+	{"prune_failures", RESULT_INTEGER, VIA(row, prune_failures)},
+	{"prune_error", RESULT_STRING | OR_NULL, FROM(prune_error)},
+	{"earlier_retention", RESULT_STRING | OR_NULL | MAY_LACK, FROM(earlier_retention), .help = "how many points stay although the policies no longer keep them"},
+	{"drill", RESULT_OBJECT, FROM(drill), KNOWN(drill.passed), .of = &drill_result, COLUMN(8, "LAST DRILL", COLUMN_OWN), .help = "the last one that passed"},
+	{"", RESULT_KEYS, FROM(skipped), .of = &skipped_disks_result},
+	{0},
+};
+#undef S
+static const struct result backup_result = {"Backup", backup_keys};
+
+#define S struct resource_key
+static const struct result_key uncovered_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind), .help = "vm, volume, image or secret"},
+	{"name", RESULT_STRING, FROM(name)},
+	{0},
+};
+#undef S
+static const struct result uncovered_result = {"Uncovered", uncovered_keys};
+
+static const struct result_key backup_list_keys[] = {
+	{"backups", RESULT_OBJECT | AS_STREAM, .of = &backup_result},
+	{"uncovered", RESULT_OBJECT | AS_LIST | MAY_LACK, .put = uncovered_put, .of = &uncovered_result, .help = "the data that is in no backup policy, and is not disposable"},
+	{0},
+};
+const struct result backup_list_result = {"BackupList", backup_list_keys};
 
 /* Returns the number of consecutive failed backups to report for @row. It is 0 for a volume without a policy that was
  * deleted or has become a VM's disk again, because no later backup would clear the failure. */
@@ -177,50 +227,36 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	const struct backup_source source = backup_source_of(api->store, api->cluster, row);
 	const struct backup_rules rules = backup_plan_rules(plan, row->drill.passed ? duty : NULL);
-	uint32_t failures = current_failures(api, row, duty);
-	char path[BACKUP_PATH_BYTES];
+	const usec_t now = clock_cluster();
 	struct project_set projects;
-	struct skipped_disks skipped;
 	struct store_watch watch;
+	struct backup_row b;
 	struct err problem;
 
 	scope_projects(api->caller, &projects);
 	if (!project_set_has(&projects, row->project))
 		return;
-	backup_path_format(&source, path);
-	pack_map(p);
-	pack_kv_str(p, "vm", row->vm);
-	pack_kv_str(p, "project", row->project[0] ? row->project : NULL);
-	pack_kv_bool(p, "vm_exists", subject_exists(api->store, api->node, row));
-	pack_kv_str(p, "target", row->key.target);
-	pack_kv_str(p, "repository", path);
-	pack_kv_bool(p, "scheduled", duty != NULL);
-	pack_kv_bool(p, "overdue", duty && backup_is_overdue(plan, duty, clock_cluster()));
-	pack_time(p, "next_run", duty ? backup_next_run(plan, duty, clock_cluster()) : 0);
-	pack_time(p, "next_drill", duty ? backup_next_drill(plan, duty, clock_cluster()) : 0);
-	pack_kv_u64(p, "points", row->points);
-	pack_time(p, "newest", row->newest);
-	pack_kv_u64(p, "stored_bytes", row->stored_bytes);
-	pack_kv_u64(p, "failures", failures);
-	pack_kv_str(p, "error", failures ? row->error : NULL);
-	pack_kv_str(p, "problem",
-		    backup_find_problem(api, row, duty, &problem)
-			    ? problem.text
-			    : backups_target_error(backup_state(api)->backups, row->key.target));
-	pack_kv_str(p, "damage", row->damage[0] ? row->damage : NULL);
 	store_watch_load(api->store, &row->key, &watch);
-	pack_kv_str(p, "hold", watch.held_before ? watch.finding : NULL);
-	pack_time(p, "verified", row->verified);
-	pack_time(p, "sampled", row->sampled);
-	pack_time(p, "verified_since", store_verified_since(api->store, row, clock_cluster()));
-	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
-	pack_kv_u64(p, "prune_failures", row->prune_failures);
-	pack_kv_str(p, "prune_error", row->prune_failures ? row->prune_error : NULL);
-	pack_kv_str(p, "earlier_retention", duty ? earlier_retention(row) : NULL);
-	pack_drill(&row->drill, &rules, p);
-	skipped_find_in(api->store, api->node, row, &skipped);
-	skipped_pack(&skipped, p);
-	pack_end(p);
+	b = (struct backup_row){.row = row,
+				.exists = subject_exists(api->store, api->node, row),
+				.is_scheduled = duty != nullptr,
+				.is_overdue = duty && backup_is_overdue(plan, duty, now),
+				.next_run = duty ? backup_next_run(plan, duty, now) : 0,
+				.next_drill = duty ? backup_next_drill(plan, duty, now) : 0,
+				.verified_since = store_verified_since(api->store, row, now),
+				.pruned = row->collected > row->created ? row->collected : 0,
+				.failures = current_failures(api, row, duty),
+				.problem = backups_target_error(backup_state(api)->backups, row->key.target),
+				.hold = watch.held_before ? watch.finding : nullptr,
+				.prune_error = row->prune_failures ? row->prune_error : nullptr,
+				.earlier_retention = duty ? earlier_retention(row) : nullptr,
+				.drill = {row->drill.passed, row->drill.restore_time / USEC_PER_MS,
+					  row->drill.boot_time / USEC_PER_MS, backup_drill_goal(&rules) / USEC_PER_MS}};
+	if (backup_find_problem(api, row, duty, &problem))
+		b.problem = problem.text;
+	backup_path_format(&source, b.path);
+	skipped_find_in(api->store, api->node, row, &b.skipped);
+	result_pack(p, &backup_result, &b);
 }
 
 /* Packs the next repositories for up to 3 ms, and returns true after the last one. They are read from the store, not
@@ -244,11 +280,8 @@ int method_backup_list(struct api *api, const struct msgpack_object *params, str
 
 	(void)params;
 	(void)e;
-	if (l->p.out->len == 0) {
-		pack_map(&l->p);
-		pack_key(&l->p, "backups");
-		pack_array(&l->p);
-	}
+	if (l->position == 0)
+		(void)result_pack_until(&l->p, &backup_list_result, api, &l->position);
 	if (!list_rows(api, l))
 		return METHOD_GOES_ON;
 	for (size_t i = 0; i < plan->n_duties; i++) {
@@ -261,10 +294,7 @@ int method_backup_list(struct api *api, const struct msgpack_object *params, str
 		backup_project_of(api, &row.key, row.vm, row.project);
 		pack_row(api, &row, &plan->duties[i], &l->p);
 	}
-	pack_end(&l->p);
-	pack_key(&l->p, "uncovered");
-	uncovered_pack(api, &l->p);
-	pack_end(&l->p);
+	CHECK(result_pack_until(&l->p, &backup_list_result, api, &l->position));
 	return 0;
 }
 
@@ -281,6 +311,19 @@ int method_backup_key(struct api *api, const struct msgpack_object *params, stru
 	return 0;
 }
 
+struct key_row {
+	const char *target, *key;
+};
+
+#define S struct key_row
+static const struct result_key backup_key_keys[] = {
+	{"target", RESULT_STRING, FROM(target)},
+	{"key", RESULT_STRING, FROM(key)},
+	{0},
+};
+#undef S
+const struct result backup_key_result = {"BackupKey", backup_key_keys};
+
 int method_backup_key_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "", key[BACKUP_KEY_BYTES_MAX];
@@ -289,10 +332,7 @@ int method_backup_key_applied(struct api *api, const struct msgpack_object *para
 	kind_load_secret(api, BACKUP_TARGET_KIND, name, "key", key, sizeof key);
 	if (!key[0])
 		return err_set(e, PROTO_E_NOT_FOUND, "backup-target '%s' was deleted", name);
-	pack_map(out);
-	pack_kv_str(out, "target", name);
-	pack_kv_str(out, "key", key);
-	pack_end(out);
+	result_pack(out, &backup_key_result, &(struct key_row){name, key});
 	return 0;
 }
 

@@ -13,6 +13,9 @@ struct backup_duty;
 struct backup_job;
 struct trouble_list;
 
+extern const struct result point_job_result, backup_list_result, backup_key_result, backup_applied_result,
+	backup_release_result, backup_adopt_result;
+
 /* ---- backup_jobs.c, backup_rollback.c, dry_run.c: the methods that create backup jobs, and their dry runs ---- */
 
 /* clang-format off */

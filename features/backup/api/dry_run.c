@@ -27,7 +27,7 @@ static void answer_dry_run(struct api *api, struct request *r, method_change cre
 	api->caller = caller;
 	change_free(&change);
 	if (rc < 0)
-		ctl_answer(r, rc, e.text, NULL);
+		ctl_fail_with(r, rc, e.text, &e.keys);
 	else
 		backups_dry_run_deletion(backup_state(api)->backups, r, &job);
 }

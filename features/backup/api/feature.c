@@ -2,11 +2,14 @@
  * Registers backups and recovery sites with kedged. */
 #include "features/backup/api/feature.h"
 #include "agent/api/alerts/troubles.h"
+#include "agent/api/objects/jobs.h"
 #include "agent/api/requests/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/ownership.h"
 #include "features/second_site/api/sites.h"
 #include "features/backup/backup.h"
+#include "features/backup/browse/results.h"
+#include "features/backup/results.h"
 #include "features/metrics/api/feature.h"
 #include "features/metrics/runs.h"
 #include "features/planning/planning.h"
@@ -19,27 +22,32 @@
 static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_policy_ops, &recovery_plan_ops, NULL};
 
 /* clang-format off */
-#define BACKUP_JOB_METHOD(name, verb, how, ...) \
+#define BACKUP_JOB_METHOD(name, verb, how, id, ...) \
 	{"backup." #name, METHOD_CHANGE, verb, "vm", __VA_ARGS__, .is_strict = true, .scope = SCOPE_##how, \
-	 .change = method_backup_##name}
+	 .change = method_backup_##name, .result = &id##_result}
 #define SITE_JOB_METHOD(name, params, text) \
 	{"site." #name, METHOD_CHANGE, VERB_ADMINISTER, "recovery-plan", params, .is_strict = true, \
 	 .change = method_site_##name, .summary = (text)}
 static const struct method methods[] = {
-	BACKUP_JOB_METHOD(run, VERB_OPERATE, FILTERED, params_backup_run, .after = "audit.copy",
+	BACKUP_JOB_METHOD(run, VERB_OPERATE, FILTERED, job_id, params_backup_run, .after = "audit.copy",
 			  .summary = "Back up a VM, or take a snapshot"),
-	BACKUP_JOB_METHOD(verify, VERB_OPERATE, FILTERED, params_backup_verify, .summary = "Verify a VM's backups"),
-	BACKUP_JOB_METHOD(prune, VERB_ADMINISTER, CLUSTER, params_backup_prune,
+	BACKUP_JOB_METHOD(verify, VERB_OPERATE, FILTERED, job_id, params_backup_verify,
+			  .summary = "Verify a VM's backups"),
+	BACKUP_JOB_METHOD(prune, VERB_ADMINISTER, CLUSTER, job_id, params_backup_prune,
 			  .summary = "Delete the points that have expired"),
-	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, CLUSTER, params_backup_destroy,
+	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, CLUSTER, job_id, params_backup_destroy,
 			  .summary = "Erase the backups of a deleted VM"),
-	BACKUP_JOB_METHOD(drill, VERB_OPERATE, FILTERED, params_backup_drill, .summary = "Test a restore in isolation"),
-	BACKUP_JOB_METHOD(restore, VERB_WRITE, FILTERED, params_backup_restore, .summary = "Restore a point"),
-	BACKUP_JOB_METHOD(clone, VERB_WRITE, NAMED, params_backup_clone, .summary = "Clone a VM"),
-	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_rollback, .local = method_backup_check_rollback,
+	BACKUP_JOB_METHOD(drill, VERB_OPERATE, FILTERED, job_id, params_backup_drill,
+			  .summary = "Test a restore in isolation"),
+	BACKUP_JOB_METHOD(restore, VERB_WRITE, FILTERED, point_job, params_backup_restore,
+			  .summary = "Restore a point"),
+	BACKUP_JOB_METHOD(clone, VERB_WRITE, NAMED, job_id, params_backup_clone, .summary = "Clone a VM"),
+	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, point_job, params_backup_rollback,
+			  .local = method_backup_check_rollback,
 			  .summary = "Return a VM's disks to a point"),
-	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, params_backup_point, .summary = "Delete a point"),
-	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, params_backup_export, .summary = "Serve a point over NBD"),
+	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, point_job, params_backup_point, .summary = "Delete a point"),
+	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, job_id, params_backup_export,
+			  .summary = "Serve a point over NBD"),
 	{DRY_RUN "backup.prune", METHOD_LOCAL, VERB_ADMINISTER, "vm", params_backup_prune, .is_strict = true,
 	 .catches_up = true, .local = method_backup_prune_dry_run},
 	{DRY_RUN "backup.forget", METHOD_LOCAL, VERB_WRITE, "vm", params_backup_point, .is_strict = true,
@@ -47,31 +55,38 @@ static const struct method methods[] = {
 	{DRY_RUN "backup.rollback", METHOD_CHANGE, VERB_WRITE, "vm", params_backup_rollback, .is_strict = true,
 	 .local = method_backup_check_rollback, .change = method_backup_rollback, .scope = SCOPE_FILTERED},
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,
-	 .change = method_backup_release, .summary = "Release the points that an unusual backup holds"},
+	 .change = method_backup_release, .result = &backup_release_result,
+	 .summary = "Release the points that an unusual backup holds"},
 	{"backup.adopt", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_adopt, .is_strict = true,
-	 .change = method_backup_adopt, .summary = "Return a VM's snapshots to an older copy"},
+	 .change = method_backup_adopt, .result = &backup_adopt_result,
+	 .summary = "Return a VM's snapshots to an older copy"},
 	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,
-	 .list = method_backup_list, .scope = SCOPE_FILTERED, .summary = "List the backups"},
+	 .list = method_backup_list, .result = &backup_list_result, .scope = SCOPE_FILTERED,
+	 .summary = "List the backups"},
 	{"backup.points", METHOD_LOCAL, VERB_READ, "vm", params_backup_points, .is_strict = true,
-	 .catches_up = true, .local = method_backup_points, .scope = SCOPE_FILTERED, .summary = "List a VM's points"},
+	 .catches_up = true, .local = method_backup_points, .result = &point_list_result, .scope = SCOPE_FILTERED,
+	 .summary = "List a VM's points"},
 	{"backup.files", METHOD_LOCAL, VERB_WRITE, "vm", params_backup_files, .is_strict = true,
-	 .local = method_backup_files, .scope = SCOPE_FILTERED, .summary = "List the files in a point"},
+	 .local = method_backup_files, .result = &files_page_result, .scope = SCOPE_FILTERED,
+	 .summary = "List the files in a point"},
 	{"backup.fetch", METHOD_LOCAL, VERB_WRITE, "vm", params_backup_files, .is_strict = true,
-	 .local = method_backup_fetch, .scope = SCOPE_FILTERED, .summary = "Read a file from a point"},
+	 .local = method_backup_fetch, .result = &files_chunk_result, .scope = SCOPE_FILTERED,
+	 .summary = "Read a file from a point"},
 	{"backup.export_key", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true,
-	 .change = method_backup_key, .applied = method_backup_key_applied,
+	 .change = method_backup_key, .applied = method_backup_key_applied, .result = &backup_key_result,
 	 .summary = "Read the key of a backup target"},
 	{"backup-target.test", METHOD_LOCAL, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true,
-	 .catches_up = true, .local = method_backup_target_test, .summary = "Test the backup target from every node"},
+	 .catches_up = true, .local = method_backup_target_test, .result = &target_test_result,
+	 .summary = "Test the backup target from every node"},
 	{"backup.probe", METHOD_NODE, VERB_REPORT, "vm", .is_internal = true, .local = method_backup_probe},
 	{"volume.unlock", METHOD_CHANGE, VERB_ADMINISTER, "volume", params_volume_unlock, .is_strict = true,
 	 .change = method_volume_unlock, .summary = "Unlock a volume after an unfinished restore"},
 	{"backup.report", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_report,
-	 .applied = method_backup_applied},
+	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{"backup.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_define,
-	 .applied = method_backup_applied},
+	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{"backup.apply", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_apply,
-	 .applied = method_backup_applied},
+	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{"site.vms", METHOD_READ, VERB_READ, "recovery-plan", .is_strict = true, .read = method_site_vms,
 	 .after = "vm.resize", .summary = "List the standby VMs"},
 	SITE_JOB_METHOD(handover, params_site_plan, "Hand a recovery plan's VMs to the other site"),
@@ -80,12 +95,12 @@ static const struct method methods[] = {
 	SITE_JOB_METHOD(end_test, params_site_plan, "End the test of a recovery plan"),
 	SITE_JOB_METHOD(sync, params_site_sync, "Update the standbys of a recovery plan"),
 	{"site.rebuild_plan", METHOD_LOCAL, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_site_rebuild_plan,
-	 .is_strict = true, .catches_up = true, .local = method_site_rebuild_plan,
+	 .is_strict = true, .catches_up = true, .local = method_site_rebuild_plan, .result = &rebuild_plan_result,
 	 .summary = "List what a rebuild from backups would do"},
 	{"site.rebuild", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_site_rebuild, .is_strict = true,
-	 .change = method_site_rebuild, .summary = "Rebuild the site from backups"},
+	 .change = method_site_rebuild, .result = &job_id_result, .summary = "Rebuild the site from backups"},
 	{"site.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_site_define,
-	 .applied = method_backup_applied},
+	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{0},
 };
 /* clang-format on */

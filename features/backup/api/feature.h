@@ -61,15 +61,16 @@ void restoring_collect(struct api *api, struct buf *out, const struct metric *ab
 /* ---- uncovered.c: data that no policy backs up ---- */
 /* Adds one alert for all data that has been without a backup and without a policy for a day. */
 void uncovered_find_alerts(struct trouble_list *l);
-/* Packs an array of all data without a policy in the caller's projects, however new it is. */
-void uncovered_pack(struct api *api, struct pack *p);
+/* Puts the keys of all data without a policy in the caller's projects, however new it is. @row is the struct api. */
+void uncovered_put(const void *row, struct result_out *out);
 
 /* ---- target_usage.c: the free space of backup targets ---- */
 /* Appends a struct pool_outlook to @ret for each target whose space was measured recently. This is the callback for
  * planning_watch_targets(), which forecasts when a target will be full. */
 void target_usage_list(struct api *api, struct buf *ret);
-/* Packs the last measured space of @target, and its forecast, into an open map. Packs nothing without a measurement. */
-void target_usage_pack(struct api *api, const char *target, struct pack *p);
+/* Packs the status of @target: whether its key is saved outside the cluster, its last test's error, and its space. */
+void target_pack_status(struct api *api, const char *target, struct pack *p);
+extern const struct result target_status_result;
 /* Adds the alerts about targets that are filling up, or that have a recycle bin. */
 void target_usage_find_alerts(struct trouble_list *l);
 /* Appends the metrics @total and @available, in bytes, for each target whose space was measured recently. */

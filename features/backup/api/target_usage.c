@@ -6,6 +6,7 @@
 #include "features/metrics/api/feature.h"
 #include "features/metrics/history.h"
 #include "features/planning/planning.h"
+#include "features/backup/results.h"
 
 #include <math.h>
 
@@ -48,19 +49,35 @@ void target_usage_list(struct api *api, struct buf *ret)
 	}
 }
 
-void target_usage_pack(struct api *api, const char *target, struct pack *p)
-{
-	const struct target_usage *usage = backups_usage_of(backup_state(api)->backups, target);
-	float hours = planning_target_full_in(metrics_state(api)->metrics, target);
-	char measured[32];
+struct status_row {
+	bool is_key_saved, has_forecast;
+	const char *problem;
+	const struct target_usage *usage;
+	uint64_t hours;
+};
 
-	if (!usage)
-		return;
-	clock_format(usage->measured, measured, sizeof measured);
-	pack_kv_str(p, "measured", measured);
-	backup_pack_space(&usage->space, p);
-	if (hours >= 0)
-		pack_kv_u64(p, "limit_in_hours", (uint64_t)hours);
+#define S struct status_row
+static const struct result_key target_status_keys[] = {
+	{"key_saved", RESULT_BOOLEAN, FROM(is_key_saved)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
+	{"measured", RESULT_TIME, VIA(usage, measured), WHEN(usage), .help = "when the following keys were read"},
+	{"", RESULT_KEYS, VIA(usage, space), WHEN(usage), .of = &target_space_result},
+	{"limit_in_hours", RESULT_INTEGER, FROM(hours), WHEN(has_forecast), .help = "until it is full, by the forecast"},
+	{0},
+};
+#undef S
+const struct result target_status_result = {"BackupTargetStatus", target_status_keys};
+
+void target_pack_status(struct api *api, const char *target, struct pack *p)
+{
+	float hours = planning_target_full_in(metrics_state(api)->metrics, target);
+	struct status_row row = {.is_key_saved = !store_target_key_is_unsaved(api->store, target),
+				 .problem = backups_target_error(backup_state(api)->backups, target),
+				 .usage = backups_usage_of(backup_state(api)->backups, target)};
+
+	row.has_forecast = row.usage && hours >= 0;
+	row.hours = row.has_forecast ? (uint64_t)hours : 0;
+	result_pack(p, &target_status_result, &row);
 }
 
 /* Adds the alerts of one target. Their texts contain no changing figures, so that each is logged only once. */

@@ -247,22 +247,17 @@ void uncovered_find_alerts(struct trouble_list *l)
 	buf_free(&names);
 }
 
-void uncovered_pack(struct api *api, struct pack *p)
+void uncovered_put(const void *row, struct result_out *out)
 {
+	struct api *api = (struct api *)row;
 	struct buf found = {0};
 	struct item item;
 
 	find_items(api, &found);
-	pack_array(p);
 	for (size_t at = 0; at < found.len; at += sizeof item) {
 		memcpy(&item, found.data + at, sizeof item);
-		if (!scope_shows(api, api->caller, item.key.kind, item.key.name))
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "kind", item.key.kind);
-		pack_kv_str(p, "name", item.key.name);
-		pack_end(p);
+		if (scope_shows(api, api->caller, item.key.kind, item.key.name))
+			result_put_row(out, &item.key);
 	}
-	pack_end(p);
 	buf_free(&found);
 }

@@ -71,7 +71,7 @@ struct tree {
 	const char *mounted;
 };
 
-/* Answers @request: packs one page of a directory listing, or one chunk of a file, into the open map @p. */
+/* Answers @request: packs one page of a directory listing, or one chunk of a file, into @p. */
 [[nodiscard]] int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e);
 
 #endif

@@ -86,10 +86,7 @@ static bool serve(struct tree *tree)
 	if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, -1) < 0 ||
 	    fdpass_recv(STDIN_FILENO, &request, sizeof request, &fd) < 0)
 		return false;
-	pack_map(&p);
-	pack_kv_bool(&p, "pending", false);
 	if (tree_serve(tree, &request, &p, &e) == 0) {
-		pack_end(&p);
 		fd = memfd_create("result", MFD_CLOEXEC);
 		if (fd < 0 || write(fd, result.data, result.len) != (ssize_t)result.len)
 			(void)err_set(&e, -EIO, "no memory for the result");

@@ -5,6 +5,7 @@
 #include "base/helper.h"
 #include "features/backup/internal.h"
 #include "base/mask.h"
+#include "features/backup/browse/results.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -176,7 +177,6 @@ void backups_read_files(struct backups *b, struct request *r, const struct backu
 {
 	struct task *t = b->tasks;
 	struct buf pending = {0};
-	struct pack p = {.out = &pending};
 
 	while (t && !is_session_for(t, job))
 		t = t->next;
@@ -187,9 +187,7 @@ void backups_read_files(struct backups *b, struct request *r, const struct backu
 	}
 	if (!t && !b->is_closing)
 		open_session(b, job);
-	pack_map(&p);
-	pack_kv_bool(&p, "pending", true);
-	pack_end(&p);
+	result_encode(&files_chunk_result, &(struct files_page){0}, &pending); /* a pending listing looks the same */
 	b->config.answer(r, 0, "", &pending);
 	buf_free(&pending);
 }

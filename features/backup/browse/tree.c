@@ -2,6 +2,7 @@
  * Shows the file systems in a restore point as one tree, with a directory for each device: /sda1/etc,
  * /vg0-home/anna. */
 #include "features/backup/browse/files.h"
+#include "features/backup/browse/results.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -36,14 +37,13 @@ static bool name_of(const char *device, char ret[PATH_BYTES_MAX])
 	return true;
 }
 
-/* Opens the map of a directory entry, and packs its escaped @name and its @type. The caller closes the map. */
-static void begin_entry(const char *name, const char *type, struct pack *p)
+/* Packs @entry with its name escaped. */
+static void pack_escaped(struct files_entry entry, struct pack *p)
 {
 	struct buf text = {0};
 
-	pack_map(p);
-	pack_kv_str(p, "name", names_escape(name, &text));
-	pack_kv_str(p, "type", type);
+	entry.name = names_escape(entry.name, &text);
+	result_pack(p, &files_entry_result, &entry);
 	buf_free(&text);
 }
 
@@ -52,16 +52,9 @@ static int list_filesystems(const struct tree *t, struct pack *p)
 {
 	char name[PATH_BYTES_MAX];
 
-	pack_key(p, "entries");
-	pack_array(p);
-	for (char **at = t->filesystems; at[0] && at[1]; at += 2) {
-		if (!name_of(at[0], name) || strcmp(at[1], "swap") == 0)
-			continue;
-		begin_entry(name, "directory", p);
-		pack_kv_str(p, "filesystem", at[1]);
-		pack_end(p);
-	}
-	pack_end(p);
+	for (char **at = t->filesystems; at[0] && at[1]; at += 2)
+		if (name_of(at[0], name) && strcmp(at[1], "swap") != 0)
+			pack_escaped((struct files_entry){name, "directory", .filesystem = at[1]}, p);
 	return 0;
 }
 
@@ -89,26 +82,22 @@ static int mount_named(struct tree *t, const char *wanted, size_t n, struct err 
 
 static void pack_entry(const char *name, const struct guestfs_stat *st, struct pack *p)
 {
-	bool has_time = st->modified[0] >= 0 && st->modified[0] < YEAR_10000;
-	char time[32];
+	const char *type = S_ISDIR(st->mode) ? "directory" : S_ISREG(st->mode) ? "file" : "other";
+	struct files_entry entry = {.name = name,
+				    .type = S_ISLNK(st->mode) ? "link" : type,
+				    .has_stat = true,
+				    .bytes = (uint64_t)st->size,
+				    .mode = (uint64_t)st->mode & ALLPERMS,
+				    .uid = (uint64_t)st->uid,
+				    .gid = (uint64_t)st->gid};
 
-	clock_format(has_time ? (usec_t)st->modified[0] * USEC_PER_SEC : 0, time, sizeof time);
-	begin_entry(name,
-		    S_ISDIR(st->mode)   ? "directory"
-		    : S_ISREG(st->mode) ? "file"
-		    : S_ISLNK(st->mode) ? "link"
-					: "other",
-		    p);
-	pack_kv_u64(p, "bytes", (uint64_t)st->size);
-	pack_kv_u64(p, "mode", (uint64_t)st->mode & ALLPERMS);
-	pack_kv_u64(p, "uid", (uint64_t)st->uid);
-	pack_kv_u64(p, "gid", (uint64_t)st->gid);
-	pack_kv_str(p, "modified", has_time ? time : NULL);
-	pack_end(p);
+	if (st->modified[0] >= 0 && st->modified[0] < YEAR_10000)
+		clock_format((usec_t)st->modified[0] * USEC_PER_SEC, entry.modified, sizeof entry.modified);
+	pack_escaped(entry, p);
 }
 
-/* Packs up to PAGE_ENTRIES entries of the directory @path, from number @offset on, and `next` if more follow. */
-static int list_directory(const struct guestfs *g, const char *path, uint64_t offset, struct pack *p, struct err *e)
+/* Packs up to PAGE_ENTRIES entries of the directory @path, from number @offset on. Sets *@ret_next if more follow. */
+static int list_directory(const struct guestfs *g, const char *path, uint64_t offset, struct pack *p, uint64_t *ret_next, struct err *e)
 {
 	char **names = g->ls(g->h, path), *page[PAGE_ENTRIES + 1] = {0};
 	struct guestfs_stats *stats;
@@ -120,13 +109,10 @@ static int list_directory(const struct guestfs *g, const char *path, uint64_t of
 		if (all >= offset && n < PAGE_ENTRIES)
 			page[n++] = names[all];
 	stats = g->lstatnslist(g->h, path, page);
-	pack_key(p, "entries");
-	pack_array(p);
 	for (size_t i = 0; stats && i < n && i < stats->n; i++)
 		pack_entry(page[i], &stats->v[i], p);
-	pack_end(p);
 	if (offset + n < all)
-		pack_kv_u64(p, "next", offset + n);
+		*ret_next = offset + n;
 	while (all > 0)
 		free(names[--all]);
 	free(names);
@@ -145,19 +131,16 @@ static int read_chunk(const struct guestfs *g, const char *path, uint64_t size, 
 
 	if (!data)
 		return fail(g, e);
-	pack_kv_u64(p, "bytes", size);
-	pack_key(p, "data");
-	pack_bin(p, data, n);
+	result_pack(p, &files_chunk_result, &(struct files_page){true, offset + n < size ? offset + n : 0, size, data, n});
 	free(data);
-	if (offset + n >= size)
+	if (offset + n >= size || n > 0)
 		return 0;
-	pack_kv_u64(p, "next", offset + n);
-	return n > 0 ? 0 : err_set(e, -EINVAL, "%s is shorter than its size; the file system is damaged", path);
+	return err_set(e, -EINVAL, "%s is shorter than its size; the file system is damaged", path);
 }
 
 /* Answers @request for @path in the mounted file system. A listing of anything but a directory has that one entry. */
 static int serve_path(const struct guestfs *g, const char *path, const struct files_request *request, struct pack *p,
-		      struct err *e)
+		      uint64_t *ret_next, struct err *e)
 {
 	struct guestfs_stat *st = g->statns(g->h, path);
 	int rc = 0;
@@ -169,18 +152,15 @@ static int serve_path(const struct guestfs *g, const char *path, const struct fi
 	} else if (request->is_fetch) {
 		rc = err_set(e, -EINVAL, "%s is not a regular file (kedge backup files)", request->path);
 	} else if (S_ISDIR(st->mode)) {
-		rc = list_directory(g, path, request->offset, p, e);
+		rc = list_directory(g, path, request->offset, p, ret_next, e);
 	} else {
-		pack_key(p, "entries");
-		pack_array(p);
 		pack_entry(strrchr(path, '/') + 1, st, p);
-		pack_end(p);
 	}
 	g->free_statns(st);
 	return rc;
 }
 
-int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e)
+static int serve(struct tree *t, struct files_request *request, struct pack *p, uint64_t *ret_next, struct err *e)
 {
 	const char *name = request->path + 1, *path;
 	int rc;
@@ -194,5 +174,19 @@ int tree_serve(struct tree *t, struct files_request *request, struct pack *p, st
 		return list_filesystems(t, p);
 	path = strchrnul(name, '/');
 	rc = mount_named(t, name, (size_t)(path - name), e);
-	return rc < 0 ? rc : serve_path(&t->g, path[0] ? path : "/", request, p, e);
+	return rc < 0 ? rc : serve_path(&t->g, path[0] ? path : "/", request, p, ret_next, e);
+}
+
+int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e)
+{
+	struct files_page page = {.is_ready = true};
+	unsigned position = 0;
+	int rc;
+
+	if (request->is_fetch)
+		return serve(t, request, p, &page.next, e);
+	(void)result_pack_until(p, &files_page_result, &page, &position);
+	rc = serve(t, request, p, &page.next, e);
+	CHECK(result_pack_until(p, &files_page_result, &page, &position));
+	return rc;
 }

@@ -7,6 +7,7 @@
 #include "cli/arguments/size.h"
 #include "cli/output/times.h"
 #include "features/backup/kinds/backup_target.h"
+#include "cli/output/result_table.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -172,37 +173,26 @@ static void print_uncovered(const struct msgpack_object *uncovered)
 		(void)putchar('\n');
 }
 
+static void add_summary_cell(struct table *t, const char *key, const struct msgpack_object *row)
+{
+	if (strcmp(key, "verified_since") == 0)
+		add_verified(t, row);
+	else if (strcmp(key, "drill") == 0)
+		add_drill(t, unpack_key(row, key));
+	else if (!add_hold(t, row))
+		add_state(t, row);
+}
+
 /* Prints one line for each repository of this cluster. A terminal also gets the free space of the targets, and the data
  * without a policy. */
 static int list_summary(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"VM",     "TARGET",   "POINTS",     "NEWEST", "NEXT",
-					     "STORED", "VERIFIED", "LAST DRILL", "STATE"};
+	static const struct result_view view = {"backups", "Backup", "this cluster has made no backups; to search a target: kedge backup ls --target NAME", .add_own_cell = add_summary_cell};
 	struct rpc_answer answer = {0};
 	int rc = ask_and_maybe_print(args, "backup.list", &answer, e);
-	const struct msgpack_object *rows = unpack_key(answer.result, "backups");
-	struct table t;
 
-	if (rc > 0 && unpack_count(rows) == 0) {
-		(void)printf("this cluster has made no backups; to search a target: kedge backup ls --target NAME\n");
-	} else if (rc > 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; i < unpack_count(rows); i++) {
-			const struct msgpack_object *row = unpack_at(rows, i);
-
-			add_text(&t, row, "vm", CELL_BYTES);
-			add_text(&t, row, "target", CELL_BYTES);
-			table_cell(&t, "%llu", (unsigned long long)number_of(row, "points"));
-			add_text(&t, row, "newest", CELL_BYTES);
-			add_text(&t, row, "next_run", CELL_BYTES);
-			add_size(&t, row, "stored_bytes");
-			add_verified(&t, row);
-			add_drill(&t, unpack_key(row, "drill"));
-			if (!add_hold(&t, row))
-				add_state(&t, row);
-		}
-		table_print(&t, "");
-	}
+	if (rc > 0)
+		(void)result_view_print(&view, answer.result);
 	if (rc > 0 && isatty(STDOUT_FILENO)) {
 		backup_print_spaces(args);
 		print_uncovered(unpack_key(answer.result, "uncovered"));

@@ -8,6 +8,7 @@
 #include "cli/output/times.h"
 #include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,19 +143,11 @@ static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err 
 
 static void print_plan(const struct msgpack_object *plan)
 {
-	static const char *const titles[] = {"ACTION", "KIND", "NAME", "POINT", "NOTE"};
-	static const char *const keys[] = {"action", "kind", "name", "time", "reason"};
-	const struct msgpack_object *objects = unpack_key(plan, "objects");
 	char text[CELL_BYTES], time[32];
-	struct table t;
 
 	(void)printf("Configuration of cluster %s at %s:\n", text_of(plan, "cluster", text, sizeof text),
 		     text_of(plan, "time", time, sizeof time));
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(objects); i++)
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_cell(&t, "%s", *text_of(unpack_at(objects, i), keys[k], text, sizeof text) ? text : "-");
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"objects", .result = "RebuildObject"}, plan);
 	if (number_of(plan, "omitted"))
 		(void)printf("%llu more objects are not shown.\n", (unsigned long long)number_of(plan, "omitted"));
 	(void)printf(

@@ -28,17 +28,25 @@ static bool next_name(const char **rest, char ret[NAME_BYTES_MAX])
 	return false;
 }
 
-void skipped_pack(const struct skipped_disks *skipped, struct pack *p)
+static void put_names(const void *row, struct result_out *out)
 {
 	char name[NAME_BYTES_MAX];
 
-	if (!skipped->set)
-		return;
-	pack_key(p, "skipped_disks");
-	pack_array(p);
-	for (const char *rest = skipped->names; next_name(&rest, name);)
-		pack_str(p, name);
-	pack_end(p);
+	for (const char *rest = ((const struct skipped_disks *)row)->names; next_name(&rest, name);)
+		result_put_text(out, name);
+}
+
+#define S struct skipped_disks
+static const struct result_key skipped_disks_keys[] = {
+	{"skipped_disks", RESULT_STRING | AS_LIST, .put = put_names, WHEN(set), .help = "the disks that it leaves out"},
+	{0},
+};
+#undef S
+const struct result skipped_disks_result = {"SkippedDisks", skipped_disks_keys};
+
+void skipped_pack(const struct skipped_disks *skipped, struct pack *p)
+{
+	result_pack_keys(p, &skipped_disks_result, skipped);
 }
 
 struct skipped_disks skipped_unpack(const struct msgpack_object *map)

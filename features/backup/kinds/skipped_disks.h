@@ -5,11 +5,13 @@
 #define KEDGE_BACKUP_KINDS_SKIPPED_DISKS_H
 
 #include "features/backup/repository/protocol.h"
-#include "proto/pack.h"
+#include "proto/result.h"
 
 /* Adds the disk @name, which has the position @disk in its VM, to @skipped. */
 void skipped_add(struct skipped_disks *skipped, size_t disk, const char *name);
 
+/* The key `skipped_disks`, for RESULT_KEYS. The row is a struct skipped_disks. */
+extern const struct result skipped_disks_result;
 /* Packs the names of the @skipped disks as the key `skipped_disks`. Packs nothing if there are none. */
 void skipped_pack(const struct skipped_disks *skipped, struct pack *p);
 /* Returns the disks in the key `skipped_disks` of @map. They are numbered from 0, since the key has no positions. */

@@ -4,6 +4,7 @@
  * survey_open() compares each object with this cluster, and keeps, withholds, blocks or restores it. survey_points()
  * then looks for the data of the objects to restore, and marks those without a backup as lost. */
 #include "features/backup/rebuild/newest.h"
+#include "features/backup/results.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -418,14 +419,6 @@ int survey_points(struct rebuild *r)
 
 /* ---- the dry run ---- */
 
-static void pack_time(usec_t time, struct pack *p)
-{
-	char text[32];
-
-	clock_format(time, text, sizeof text);
-	pack_kv_str(p, "time", time ? text : NULL);
-}
-
 /* Returns the text that tells the user what no backup can restore. */
 static const char *not_included(const struct rebuild *r)
 {
@@ -436,38 +429,61 @@ static const char *not_included(const struct rebuild *r)
 	return r->lacks_newest ? NO_NEWEST NOT_INCLUDED : NOT_INCLUDED;
 }
 
-/* Packs the result of site.rebuild_plan. Objects that do not fit into the response are only counted, as `omitted`. */
+struct object_row {
+	const struct rebuild_item *item;
+	const char *action;
+	usec_t time;
+};
+
+#define S struct object_row
+static const struct result_key object_keys[] = {
+	{"kind", RESULT_STRING, VIA(item, key.kind), COLUMN(2, "KIND")},
+	{"name", RESULT_STRING, VIA(item, key.name), COLUMN(3, "NAME")},
+	{"action", RESULT_STRING, FROM(action), .values = "restore|keep|withhold|lost|blocked", COLUMN(1, "ACTION")},
+	{"time", RESULT_TIME | OR_NULL, FROM(time), COLUMN(4, "POINT"), .help = "of the point that has its data"},
+	{"reason", RESULT_STRING | OR_NULL, VIA(item, reason), COLUMN(5, "NOTE")},
+	{0},
+};
+#undef S
+static const struct result object_result = {"RebuildObject", object_keys};
+
+struct plan_row {
+	const struct backup_job *request;
+	usec_t time;
+	const char *not_included;
+	size_t omitted;
+	char path[BACKUP_PATH_BYTES];
+};
+
+#define S struct plan_row
+static const struct result_key rebuild_plan_keys[] = {
+	{"cluster", RESULT_STRING, VIA(request, source.cluster)},
+	{"target", RESULT_STRING, VIA(request, source.key.target)},
+	{"repository", RESULT_STRING, FROM(path)},
+	{"point", RESULT_STRING, VIA(request, point), .help = "of the configuration, for `site.rebuild`"},
+	{"time", RESULT_TIME | OR_NULL, FROM(time)},
+	{"not_included", RESULT_STRING, FROM(not_included), .help = "what no backup can restore"},
+	{"objects", RESULT_OBJECT | AS_STREAM, .of = &object_result},
+	{"omitted", RESULT_INTEGER, FROM(omitted), .help = "the objects that did not fit"},
+	{0},
+};
+#undef S
+const struct result rebuild_plan_result = {"RebuildPlan", rebuild_plan_keys};
+
 static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 {
 	static const char *const actions[] = {"restore", "keep", "withhold", "lost", "blocked"};
-	char path[BACKUP_PATH_BYTES];
-	size_t omitted = r->n_items;
+	struct plan_row plan = {&r->request, time, .not_included = not_included(r)};
+	unsigned position = 0;
 
-	backup_path_format(&r->request.source, path);
-	pack_map(p);
-	pack_kv_str(p, "cluster", r->request.source.cluster);
-	pack_kv_str(p, "target", r->request.source.key.target);
-	pack_kv_str(p, "repository", path);
-	pack_kv_str(p, "point", r->request.point);
-	pack_time(time, p);
-	pack_kv_str(p, "not_included", not_included(r));
-	pack_key(p, "objects");
-	pack_array(p);
-	for (const struct rebuild_item *item = r->items; item < r->items + r->n_items; item++) {
+	backup_path_format(&r->request.source, plan.path);
+	(void)result_pack_until(p, &rebuild_plan_result, &plan, &position);
+	for (const struct rebuild_item *item = r->items; item < r->items + r->n_items; item++)
 		if (p->out->len > (item->action > REBUILD_WITHHOLD ? PLAN_BYTES_MAX : ROUTINE_BYTES_MAX))
-			continue;
-		omitted--;
-		pack_map(p);
-		pack_kv_str(p, "kind", item->key.kind);
-		pack_kv_str(p, "name", item->key.name);
-		pack_kv_str(p, "action", actions[item->action]);
-		pack_time(item->action == REBUILD_RESTORE ? item->point.time : 0, p);
-		pack_kv_str(p, "reason", item->reason[0] ? item->reason : NULL);
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_kv_u64(p, "omitted", omitted);
-	pack_end(p);
+			plan.omitted++;
+		else
+			result_pack(p, &object_result, &(struct object_row){item, actions[item->action], item->action == REBUILD_RESTORE ? item->point.time : 0});
+	CHECK(result_pack_until(p, &rebuild_plan_result, &plan, &position));
 }
 
 /* The body of the task that answers site.rebuild_plan: chooses a backup of the configuration, and surveys it. */

@@ -50,10 +50,22 @@ static int find_row(struct api *api, const struct backup_source *wanted, struct 
 	return 0;
 }
 
+struct adoption {
+	const char *node, *time;
+};
+
+#define S struct adoption
+static const struct result_key backup_adopt_keys[] = {
+	{"node", RESULT_STRING, FROM(node), .help = "that has the former copy"},
+	{"time", RESULT_TIME, FROM(time), .help = "since which that copy lacks the snapshots"},
+	{0},
+};
+#undef S
+const struct result backup_adopt_result = {"SnapshotAdoption", backup_adopt_keys};
+
 int method_backup_adopt(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_snapshot_copies body = {.action = SNAPSHOT_ADOPT};
-	struct pack result = {.out = &c->result};
 	struct builtin_holders holders = {0};
 	struct backup_source wanted = {0};
 	struct store_repository row = {0};
@@ -66,20 +78,16 @@ int method_backup_adopt(struct api *api, const struct msgpack_object *params, st
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the current snapshots of '%s' are available (kedge snapshot ls %s)", row.vm, row.vm);
 	clock_format(holders.former.since, since, sizeof since);
-	if (!unpack_bool(unpack_key(params, "accept_data_loss"), &accepts) || !accepts)
-		return err_set(e, PROTO_E_INVALID,
-			       "the copy on %s lacks the snapshots of '%s' since %s; if %s is lost for good, add "
-			       "--accept-data-loss",
-			       holders.former.name, row.vm, since, holders.of[0].name);
+	if (!unpack_bool(unpack_key(params, "accept_data_loss"), &accepts) || !accepts) {
+		(void)err_set(e, PROTO_E_INVALID, "the copy on %s lacks the snapshots of '%s' since %s", holders.former.name, row.vm, since);
+		return err_needs_consent(e, PROTO_E_INVALID, "accept_data_loss", "; if %s is lost for good, add --accept-data-loss", holders.of[0].name);
+	}
 	effect_add(c->effects, EFFECT_ERASE, "vm", row.vm, "loses its snapshots since %s, and gets back those on %s",
 		   since, holders.former.name);
 	memcpy(body.uuid, row.key.uuid, sizeof body.uuid);
 	body.gen = row.gen;
 	body.copies[0] = holders.former.copy;
 	change_add(c, &command_snapshot_copies_type, &body);
-	pack_map(&result);
-	pack_kv_str(&result, "node", holders.former.name);
-	pack_kv_str(&result, "time", since);
-	pack_end(&result);
+	result_encode(&backup_adopt_result, &(struct adoption){holders.former.name, since}, &c->result);
 	return 0;
 }

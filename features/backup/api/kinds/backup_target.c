@@ -79,16 +79,6 @@ static void warn_of_restores(const struct plan *plan, struct change *)
 			   "VM stalls (kedge job ls)");
 }
 
-/* Packs the target's status: whether its key is saved outside the cluster, its last test's error, and its space. */
-static void status(struct api *api, const char *name, struct pack *p)
-{
-	pack_map(p);
-	pack_kv_bool(p, "key_saved", !store_target_key_is_unsaved(api->store, name));
-	pack_kv_str(p, "problem", backups_target_error(backup_state(api)->backups, name));
-	target_usage_pack(api, name, p);
-	pack_end(p);
-}
-
 /* Reports the result of the last test of the target's current spec, or that it has had none. */
 static void readiness(struct api *api, const char *name, struct readiness *ret)
 {
@@ -123,6 +113,7 @@ const struct kind_ops backup_target_ops = {
 	.validate = validate,
 	.accompany = warn_of_restores,
 	.check_delete = check_delete,
-	.status = status,
+	.status = target_pack_status,
+	.status_result = &target_status_result,
 	.readiness = readiness,
 };
