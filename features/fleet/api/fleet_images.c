@@ -45,7 +45,7 @@ static void put_data(const void *row, struct result_out *out)
 {
 	const struct fleet_piece *piece = row;
 
-	pack_bin(result_put_value(out), piece->data.p, piece->data.n);
+	result_put_bin(out, piece->data.p, piece->data.n);
 }
 
 #define S struct fleet_piece

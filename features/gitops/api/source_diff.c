@@ -5,6 +5,7 @@
 #include "agent/api/requests/scope.h"
 #include "features/gitops/api/feature.h"
 #include "features/gitops/api/source_plan.h"
+#include "agent/api/apply/apply_result.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -134,20 +135,21 @@ static struct diff *begin(struct api *api, const char *source, const struct msgp
 
 static void pack_result(const struct diff *d, struct buf *ret)
 {
+	struct buf prunes = {0};
+	const struct apply_summary summary = {.source = d->spec.name,
+					      .prunes = d->commit.directory[0] || !d->spec.prune ? &prunes : nullptr,
+					      .is_partial = d->plan.hides_prunes,
+					      .effects = &d->plan.change.applying->effects};
 	struct pack p = {.out = ret};
 	struct unpack u;
+	const struct msgpack_object *changes = unpack_key(kind_open(&u, &d->plan.change.result), "changes");
 
-	pack_map(&p);
-	pack_kv_str(&p, "source", d->spec.name);
-	pack_key(&p, "changes");
-	pack_copy(&p, unpack_key(kind_open(&u, &d->plan.change.result), "changes"));
-	if (d->commit.directory[0] || !d->spec.prune)
-		source_plan_pack_prunes(&d->plan, &p);
-	if (d->plan.hides_prunes)
-		pack_kv_bool(&p, "partial", true);
-	effects_pack(&d->plan.change.applying->effects, &p);
-	pack_end(&p);
+	source_plan_name_objects(&d->plan.pruned, &prunes);
+	for (unsigned position = 0; !result_pack_until(&p, &apply_result, &summary, &position);)
+		for (size_t i = 0; i < unpack_count(changes); i++)
+			pack_copy(&p, unpack_at(changes, i));
 	unpack_free(&u);
+	buf_free(&prunes);
 }
 
 static int step_cb(void *ctx, struct change *c, struct err *e)

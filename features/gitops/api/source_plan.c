@@ -17,8 +17,6 @@
 #include <string.h>
 
 #define FIELDS_SHOWN      6
-#define OBJECTS_SHOWN     64
-#define CHANGES_BYTES_MAX (32U << 10)
 
 #define IRREVERSIBLE(what) "not pruned, because a revert would not restore its " what ": delete it by hand"
 
@@ -387,96 +385,6 @@ bool source_plan_split(struct source_plan *plan)
 	buf_free(&all);
 	plan->is_partial = true;
 	return others <= APPLY_BYTES_MAX;
-}
-
-static void pack_keys(const char *name, const struct buf *keys, struct pack *p)
-{
-	const struct resource_key *all = (const void *)keys->data;
-	size_t n = keys->len / sizeof *all;
-	char text[sizeof *all];
-
-	pack_key(p, name);
-	pack_array(p);
-	for (size_t i = 0; i < n && i <= OBJECTS_SHOWN; i++) {
-		if (i < OBJECTS_SHOWN)
-			(void)snprintf(text, sizeof text, "%s %s", all[i].kind, all[i].name);
-		else
-			(void)snprintf(text, sizeof text, "%zu more", n - i);
-		pack_str(p, text);
-	}
-	pack_end(p);
-}
-
-void source_plan_pack_prunes(const struct source_plan *plan, struct pack *p)
-{
-	pack_keys("prunes", &plan->pruned, p);
-}
-
-static void copy_key(const struct msgpack_object *map, const char *key, struct pack *p)
-{
-	pack_key(p, key);
-	pack_copy(p, unpack_key(map, key));
-}
-
-/* Like the drift, it has no values. */
-static void pack_change(const struct msgpack_object *change, struct pack *p)
-{
-	const struct msgpack_object *field;
-
-	pack_map(p);
-	copy_key(change, "kind", p);
-	copy_key(change, "name", p);
-	copy_key(change, "action", p);
-	pack_key(p, "fields");
-	pack_array(p);
-	for (size_t i = 0; (field = unpack_at(unpack_key(change, "fields"), i)); i++) {
-		pack_map(p);
-		copy_key(field, "field", p);
-		copy_key(field, "counts", p);
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_end(p);
-}
-
-/* Those of the first items of `applies`, in the same order. */
-static void pack_changes(const struct source_plan *plan, struct pack *p)
-{
-	struct unpack u;
-	const struct msgpack_object *changes = unpack_key(kind_open(&u, &plan->change.result), "changes");
-	size_t end = p->out->len + CHANGES_BYTES_MAX, n = plan->applied.len > 0 ? OBJECTS_SHOWN : 0;
-
-	pack_key(p, "changes");
-	pack_array(p);
-	for (size_t i = 0; i < unpack_count(changes) && n > 0 && p->out->len < end; i++) {
-		char action[NAME_BYTES_MAX] = "";
-
-		(void)unpack_str(unpack_key(unpack_at(changes, i), "action"), action, sizeof action);
-		if (strcmp(action, "none") == 0)
-			continue;
-		pack_change(unpack_at(changes, i), p);
-		n--;
-	}
-	pack_end(p);
-	unpack_free(&u);
-}
-
-void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret)
-{
-	struct pack p = {.out = ret};
-
-	ret->len = 0;
-	pack_map(&p);
-	pack_kv_str(&p, "error", error);
-	if (!error) {
-		pack_kv_str(&p, "commit", plan->commit->id);
-		pack_keys("applies", &plan->applied, &p);
-		pack_changes(plan, &p);
-		source_plan_pack_prunes(plan, &p);
-		if (plan->change.n_bodies > 0)
-			effects_pack(&plan->change.applying->effects, &p);
-	}
-	pack_end(&p);
 }
 
 static struct audit_event event_of(const struct source_plan *plan, int code)

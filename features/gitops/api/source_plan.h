@@ -40,13 +40,17 @@ struct source_plan {
 [[nodiscard]] int source_plan_step(struct source_plan *plan, usec_t until, struct err *e);
 /* Reduce a change that is too large for one entry to some of its fleet sites. False: that cannot make it fit. */
 bool source_plan_split(struct source_plan *plan);
-/* Pack a finished plan, or its @error, as a map. */
-void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret);
-/* Pack `prunes` into an open map. */
-void source_plan_pack_prunes(const struct source_plan *plan, struct pack *p);
 /* Record the change in the audit trail, with the outcome @code. */
 void source_plan_audit(const struct source_plan *plan, int code);
 /* Free the results, and keep the first six members. */
 void source_plan_reset(struct source_plan *plan);
+
+/* ---- source_preview.c ---- */
+
+extern const struct result source_plan_result;
+/* Pack a finished plan, or its @error, by that table. */
+void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret);
+/* Append the first of the objects @keys to @ret as packed texts, and then the number of the others. */
+void source_plan_name_objects(const struct buf *keys, struct buf *ret);
 
 #endif

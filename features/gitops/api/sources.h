@@ -11,8 +11,8 @@ struct trouble_list;
 
 extern const struct param params_source_sync[];
 int method_source_sync(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
-/* What only the leader knows, inside a map. @error is the stored one. */
-void sources_pack_live(struct api *api, const char *name, const char *error, struct pack *p);
+extern const struct result source_status_result;
+void sources_pack_status(struct api *api, const char *name, struct pack *p);
 
 /* ---- kinds/source.c ---- */
 

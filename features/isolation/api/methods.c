@@ -111,29 +111,43 @@ static int reconnect(struct api *api, const struct msgpack_object *params, struc
 	return 0;
 }
 
+struct isolation_row {
+	const char *name;
+	struct isolation isolation;
+	bool is_in_effect, awaits_restore, has_passthrough;
+};
+
+#define S struct isolation_row
+static const struct result_key isolation_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"isolated", RESULT_BOOLEAN, FROM(isolation.since)},
+	{"in_effect", RESULT_BOOLEAN, FROM(is_in_effect)},
+	{"since", RESULT_TIME | OR_NULL, FROM(isolation.since)},
+	{"by", RESULT_STRING, FROM(isolation.by), KNOWN(isolation.since)},
+	{"snapshot", RESULT_STRING | OR_NULL, FROM(isolation.snapshot)},
+	{"job", RESULT_STRING | OR_NULL, FROM(isolation.job), .help = "that takes the snapshot"},
+	{"awaits_restore", RESULT_BOOLEAN, FROM(awaits_restore)},
+	{"has_passthrough", RESULT_BOOLEAN, FROM(has_passthrough)},
+	{0},
+};
+#undef S
+static const struct result isolation_result = {"IsolationDetails", isolation_keys};
+
 static int show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	const struct store_vm *vm = find_vm(api, params, e);
+	struct isolation_row row;
 	struct vm_spec spec;
-	struct isolation i;
-	char since[32];
 
 	if (!vm)
 		return e->code;
-	i = isolation_load(api, vm->spec.name);
-	clock_format(i.since, since, sizeof since);
-	spec_of_vm(api->store, vm->spec.name, &spec);
-	pack_map(out);
-	pack_kv_str(out, "name", vm->spec.name);
-	pack_kv_bool(out, "isolated", i.since);
-	pack_kv_bool(out, "in_effect", isolation_is_in_effect(api, vm->spec.name));
-	pack_kv_str(out, "since", i.since ? since : NULL);
-	pack_kv_str(out, "by", i.since ? i.by : NULL);
-	pack_kv_str(out, "snapshot", i.snapshot[0] ? i.snapshot : NULL);
-	pack_kv_str(out, "job", i.job[0] ? i.job : NULL);
-	pack_kv_bool(out, "awaits_restore", isolation_awaits_restore(api, vm->spec.name, &i));
-	pack_kv_bool(out, "has_passthrough", spec.n_passthrough > 0);
-	pack_end(out);
+	row.name = vm->spec.name;
+	row.isolation = isolation_load(api, row.name);
+	row.is_in_effect = isolation_is_in_effect(api, row.name);
+	row.awaits_restore = isolation_awaits_restore(api, row.name, &row.isolation);
+	spec_of_vm(api->store, row.name, &spec);
+	row.has_passthrough = spec.n_passthrough > 0;
+	result_pack(out, &isolation_result, &row);
 	return 0;
 }
 
@@ -167,7 +181,7 @@ const struct method isolation_methods[] = {
 	 .summary = "Cut the VM's network traffic and take a snapshot"},
 	{"vm.reconnect", METHOD_DERIVED, VERB_OPERATE, "vm", params_name, NAMED, .change = reconnect,
 	 .summary = "End the VM's isolation"},
-	{"vm.isolation", METHOD_READ, VERB_READ, "vm", params_name, NAMED, .read = show,
+	{"vm.isolation", METHOD_READ, VERB_READ, "vm", params_name, NAMED, .read = show, .result = &isolation_result,
 	 .summary = "Read whether the VM's isolation is in effect"},
 	{"isolation.confirm", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = confirm},
 	{0},

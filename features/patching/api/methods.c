@@ -39,27 +39,48 @@ static void add_status(struct api *api, const struct patch_plan *plan, const cha
 	buf_free(&packed);
 }
 
-static void pack_selection(struct api *api, const struct patch_plan_spec *spec, struct pack *p)
+struct vm_row {
+	const char *name, *obstacle;
+	bool has_check;
+};
+
+#define S struct vm_row
+static const struct result_key vm_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"skipped", RESULT_STRING | OR_NULL, FROM(obstacle), .help = "why it cannot be patched"},
+	{"has_check", RESULT_BOOLEAN, FROM(has_check), .help = "it has a health check"},
+	{0},
+};
+#undef S
+static const struct result vm_result = {"PatchedVm", vm_keys};
+
+struct selection {
+	struct api *api;
+	const struct patch_plan_spec *spec;
+};
+
+static void put_vms(const void *row, struct result_out *out)
 {
-	pack_map(p);
-	pack_kv_str(p, "plan", spec->name);
-	pack_kv_str(p, "reboot", spec->reboot);
-	pack_kv_bool(p, "rollback", spec->rollback);
-	pack_key(p, "vms");
-	pack_array(p);
-	for (const struct store_vm *vm = NULL; (vm = patch_next_vm(api, spec, vm ? vm->spec.name : ""));) {
+	const struct selection *s = row;
+
+	for (const struct store_vm *vm = NULL; (vm = patch_next_vm(s->api, s->spec, vm ? vm->spec.name : ""));) {
 		struct health_check check;
 
-		health_check_of(api->store, vm->spec.name, &check);
-		pack_map(p);
-		pack_kv_str(p, "name", vm->spec.name);
-		pack_kv_str(p, "skipped", patch_obstacle(api, vm));
-		pack_kv_bool(p, "has_check", check.type != HEALTH_NONE);
-		pack_end(p);
+		health_check_of(s->api->store, vm->spec.name, &check);
+		result_put_row(out, &(struct vm_row){vm->spec.name, patch_obstacle(s->api, vm), check.type != HEALTH_NONE});
 	}
-	pack_end(p);
-	pack_end(p);
 }
+
+#define S struct selection
+static const struct result_key selection_keys[] = {
+	{"plan", RESULT_STRING, VIA(spec, name)},
+	{"reboot", RESULT_STRING, VIA(spec, reboot)},
+	{"rollback", RESULT_BOOLEAN, VIA(spec, rollback)},
+	{"vms", RESULT_OBJECT | AS_LIST, .put = put_vms, .of = &vm_result},
+	{0},
+};
+#undef S
+static const struct result selection_result = {"PatchRun", selection_keys};
 
 static int start(struct api *api, const struct msgpack_object *params, struct patch_plan *plan, struct change *c,
 		 struct err *e)
@@ -71,14 +92,11 @@ static int start(struct api *api, const struct msgpack_object *params, struct pa
 	jobs_derive_id(params, request);
 	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
 	if (patch_is_running(&plan->status) && strcmp(request, plan->status.request) != 0)
-		return err_set(e, PROTO_E_CONFLICT,
-			       PATCH_PLAN_KIND " '%s' is already running: wait, or use kedge " PATCH_PLAN_KIND
-					       " cancel %s",
-			       name, name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, PATCH_PLAN_KIND " '%s' is already running", name), "patch-plan.cancel", name, ": wait, or use kedge " PATCH_PLAN_KIND " cancel %s", name);
 	if (patch_check_selection(api, &plan->spec, e) < 0)
 		return e->code;
 	c->result.len = 0;
-	pack_selection(api, &plan->spec, &(struct pack){.out = &c->result});
+	result_encode(&selection_result, &(struct selection){api, &plan->spec}, &c->result);
 	if (dry_run || strcmp(request, plan->status.request) == 0) {
 		c->n_bodies = 0;
 		return 0;
@@ -274,10 +292,10 @@ static int method_patch(struct api *api, const struct msgpack_object *params, st
 }
 
 const struct method patch_methods[] = {
-	{"vm.patch", METHOD_DERIVED, VERB_OPERATE, "vm", params_patch, .is_strict = true, .change = method_patch,
+	{"vm.patch", METHOD_DERIVED, VERB_OPERATE, "vm", params_patch, .is_strict = true, .change = method_patch, .result = &selection_result,
 	 .scope = SCOPE_FILTERED, .route = "POST /v1/patch", .summary = "Update the packages of guests"},
 	{"patch-plan.run", METHOD_DERIVED, VERB_OPERATE, PATCH_PLAN_KIND, params_run, .is_strict = true,
-	 .change = method_run, .scope = SCOPE_NAMED, .summary = "Run the patch plan now"},
+	 .change = method_run, .result = &selection_result, .scope = SCOPE_NAMED, .summary = "Run the patch plan now"},
 	{"patch-plan.cancel", METHOD_DERIVED, VERB_OPERATE, PATCH_PLAN_KIND, params_name, .is_strict = true,
 	 .change = method_cancel, .scope = SCOPE_NAMED, .summary = "Stop the run, or dismiss its failure"},
 	{0},

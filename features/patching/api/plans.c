@@ -119,13 +119,30 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 		readiness_wait(ret, NEEDS_OTHERS, "%s", e.text);
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
+struct status_row {
+	const struct patch_status *status;
+	const char *state;
+	usec_t next_run;
+	char progress[PATCH_TEXT_BYTES];
+};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "idle|running|done|incomplete|failed|halted"},
+	{"progress", RESULT_STRING | OR_NULL, FROM(progress)},
+	{"started", RESULT_TIME | OR_NULL, VIA(status, started)},
+	{"next_run", RESULT_TIME | OR_NULL, FROM(next_run)},
+	{"patched", RESULT_INTEGER, VIA(status, patched)},
+	{"up_to_date", RESULT_INTEGER, VIA(status, current)},
+	{"skipped", RESULT_INTEGER, VIA(status, skipped)},
+	{"incomplete", RESULT_INTEGER, VIA(status, incomplete)},
+	{"failed", RESULT_INTEGER, VIA(status, failed)},
+	{"remaining", RESULT_STRING | OR_NULL, VIA(status, remaining), .help = "what the first incomplete VM lacks"},
+	{"error", RESULT_STRING | OR_NULL, VIA(status, error)},
+	{0},
+};
+#undef S
+static const struct result status_result = {"PatchPlanStatus", status_keys};
 
 static const char *state_of(const struct patch_status *s)
 {
@@ -149,23 +166,11 @@ static void status(struct api *api, const char *name, struct pack *p)
 	const struct patch_status s = patch_status_of(api, name);
 	const struct patch_run *r = patch_find_run(api, name);
 	bool is_delayed = r && r->token == s.token && r->delay.code && (s.phase != PATCH_REBOOTING || r->is_held);
-	char progress[PATCH_TEXT_BYTES] = "";
+	struct status_row row = {&s, state_of(&s), .next_run = s.phase == PATCH_HALTED || !has_usable_schedule(api, name) ? 0 : s.due};
 
 	if (patch_is_running(&s))
-		patch_describe(&s, is_delayed ? r->delay.text : "", progress);
-	pack_map(p);
-	pack_kv_str(p, "state", state_of(&s));
-	pack_kv_str(p, "progress", progress[0] ? progress : NULL);
-	pack_time(p, "started", s.started);
-	pack_time(p, "next_run", s.phase == PATCH_HALTED || !has_usable_schedule(api, name) ? 0 : s.due);
-	pack_kv_u64(p, "patched", s.patched);
-	pack_kv_u64(p, "up_to_date", s.current);
-	pack_kv_u64(p, "skipped", s.skipped);
-	pack_kv_u64(p, "incomplete", s.incomplete);
-	pack_kv_u64(p, "failed", s.failed);
-	pack_kv_str(p, "remaining", s.remaining[0] ? s.remaining : NULL);
-	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
-	pack_end(p);
+		patch_describe(&s, is_delayed ? r->delay.text : "", row.progress);
+	result_pack(p, &status_result, &row);
 }
 
 /* A halted plan stays halted. A run in progress does not continue, and the schedule is computed again. */
@@ -202,4 +207,5 @@ const struct kind_ops patch_plan_ops = {
 	.check_delete = patch_check_cancel,
 	.readiness = readiness,
 	.status = status,
+	.status_result = &status_result,
 };

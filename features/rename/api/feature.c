@@ -201,11 +201,15 @@ static int check_left_over(struct api *api, const struct store_volume *v, struct
 	return references_check_unowned(api, &key, v->name, e);
 }
 
+#define S struct command_volume_rename
+static const struct result_key set_aside_keys[] = {{"to", RESULT_STRING, FROM(to), .help = "its new name"}, {0}};
+#undef S
+static const struct result set_aside_result = {"VolumeSetAside", set_aside_keys};
+
 static int set_volume_aside(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_volume_rename rename = {0};
 	char name[NAME_BYTES_MAX] = "";
-	struct pack p = {.out = &c->result};
 	struct store_volume v;
 	unsigned number = 0;
 
@@ -221,17 +225,25 @@ static int set_volume_aside(struct api *api, const struct msgpack_object *params
 	rename.version = v.version;
 	change_add(c, &command_volume_rename_type, &rename);
 	effect_add(c->effects, EFFECT_MOVE, "volume", name, "is renamed to %s", rename.to);
-	pack_map(&p);
-	pack_kv_str(&p, "to", rename.to);
-	pack_end(&p);
+	result_encode(&set_aside_result, &rename, &c->result);
 	return 0;
 }
 
+struct applied {
+	uint64_t index;
+};
+
+#define S struct applied
+static const struct result_key applied_keys[] = {
+	{"index", RESULT_INTEGER, FROM(index), .help = "of the applied state"},
+	{0},
+};
+#undef S
+static const struct result applied_result = {"RenameApplied", applied_keys};
+
 static int pack_index(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	pack_map(out);
-	pack_kv_u64(out, "index", store_applied(api->store));
-	pack_end(out);
+	result_pack(out, &applied_result, &(struct applied){store_applied(api->store)});
 	return 0;
 }
 
@@ -250,9 +262,9 @@ static const struct method methods[] = {
 	{"vm.rename", METHOD_DERIVED, VERB_WRITE, "vm", params_rename, .is_strict = true, .scope = SCOPE_FILTERED,
 	 .change = rename_vm, .summary = "Rename a stopped VM"},
 	{"volume.set_aside", METHOD_DERIVED, VERB_WRITE, "volume", params_set_aside, .is_strict = true,
-	 .scope = SCOPE_NAMED, .change = set_volume_aside, .summary = "Rename the disk of a deleted VM to NAME-oldN"},
+	 .scope = SCOPE_NAMED, .change = set_volume_aside, .result = &set_aside_result, .summary = "Rename the disk of a deleted VM to NAME-oldN"},
 	{"site.rename", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = rename_standby,
-	 .applied = pack_index},
+	 .applied = pack_index, .result = &applied_result},
 	{0},
 };
 

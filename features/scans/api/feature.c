@@ -59,7 +59,6 @@ static void add_job(struct api *api, const char *id, struct change *c)
 static int method_scan(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct store_job *last = last_job(api);
-	struct pack p = {.out = &c->result};
 	char id[NAME_BYTES_MAX];
 
 	if (!scans_view(api)->is_defined)
@@ -67,9 +66,7 @@ static int method_scan(struct api *api, const struct msgpack_object *params, str
 	jobs_derive_id(params, id);
 	if (!is_active(last))
 		add_job(api, id, c);
-	pack_map(&p);
-	pack_kv_str(&p, "id", is_active(last) ? last->id : id);
-	pack_end(&p);
+	result_encode(&job_id_result, &(struct job_reference){is_active(last) ? last->id : id}, &c->result);
 	return 0;
 }
 
@@ -167,15 +164,16 @@ static const struct kind_ops scan_ops = {.kind = &scan_kind,
 					 .access.read = NET_ROLE_VIEWER,
 					 .limit = 1,
 					 .readiness = readiness,
-					 .status = scans_pack_status};
+					 .status = scans_pack_status,
+ .status_result = &scans_status_result};
 static const struct kind_ops *const kinds[] = {&scan_ops, NULL};
 static const struct job_kind *const jobs[] = {&scan_job_kind, NULL};
 
 static const struct method methods[] = {
-	{"compliance.vulnerabilities", METHOD_READ, VERB_READ, "vm", .is_strict = true, .read = scans_list,
+	{"compliance.vulnerabilities", METHOD_READ, VERB_READ, "vm", .is_strict = true, .read = scans_list, .result = &scans_list_result,
 	 .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/vulnerabilities",
 	 .summary = "Read the results of the last scan"},
-	{"compliance.scan", METHOD_DERIVED, VERB_OPERATE, SCAN_KIND, .is_strict = true, .change = method_scan,
+	{"compliance.scan", METHOD_DERIVED, VERB_OPERATE, SCAN_KIND, .is_strict = true, .change = method_scan, .result = &job_id_result,
 	 .route = "POST /v1/compliance/scan", .summary = "Scan for vulnerabilities"},
 	{0},
 };

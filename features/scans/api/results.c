@@ -190,60 +190,95 @@ static enum verdict verdict_of(const struct scan_view *v, const struct scan_syst
 
 /* ---- showing ---- */
 
-static void pack_findings(const struct scan_record *r, struct pack *p)
+static void put_findings(const void *row, struct result_out *out)
 {
+	const struct scan_record *r = row;
 	struct buf text = {0};
 
-	for (enum severity s = 0; s < SEVERITIES; s++)
-		pack_kv_u64(p, severity_names[s], r->fixable[s]);
-	pack_kv_u64(p, "unfixed", r->unfixed);
-	pack_kv_u64(p, "unfixed_high", r->unfixed_high);
 	buf_append(&text, r->text.p, r->text.n);
 	buf_append(&text, "", 1);
-	pack_key(p, "findings");
-	pack_array(p);
 	for (char *rest = (char *)text.data; rest && rest[0];)
-		pack_str(p, guest_printable(strsep(&rest, "\n")));
-	pack_end(p);
+		result_put_text(out, guest_printable(strsep(&rest, "\n")));
 	buf_free(&text);
 }
 
-static void pack_time(usec_t wall, struct pack *p)
-{
-	char time[32];
+#define FIXABLE .help = "vulnerabilities that have a fix"
+#define S struct scan_record
+static const struct result_key findings_keys[] = {
+	{"high", RESULT_INTEGER, FROM(fixable[SEVERITY_HIGH]), COLUMN(4, "HIGH"), FIXABLE},
+	{"medium", RESULT_INTEGER, FROM(fixable[SEVERITY_MEDIUM]), COLUMN(5, "MEDIUM"), FIXABLE},
+	{"unrated", RESULT_INTEGER, FROM(fixable[SEVERITY_UNRATED]), COLUMN(6, "UNRATED"), FIXABLE},
+	{"low", RESULT_INTEGER, FROM(fixable[SEVERITY_LOW]), COLUMN(7, "LOW"), FIXABLE},
+	{"unfixed", RESULT_INTEGER, FROM(unfixed), COLUMN(8, "UNFIXED")},
+	{"unfixed_high", RESULT_INTEGER, FROM(unfixed_high)},
+	{"findings", RESULT_STRING | AS_LIST, .put = put_findings, .help = "the worst, each as SEVERITY ID PACKAGE"},
+	{0},
+};
+#undef S
+static const struct result findings_result = {"ScanFindings", findings_keys};
 
-	clock_format(wall, time, sizeof time);
-	pack_kv_str(p, "scanned", wall ? time : NULL);
+struct system_row {
+	const struct scan_system *system;
+	const char *verdict, *reason;
+	bool is_known;
+};
+
+#define S struct system_row
+static const struct result_key system_keys[] = {
+	{"kind", RESULT_STRING, VIA(system, kind), COLUMN(1, "KIND"), .help = "node or vm"},
+	{"name", RESULT_STRING, VIA(system, name), COLUMN(2, "NAME")},
+	{"id", RESULT_UINT64, VIA(system, record.id), .help = "differs when a name is reused"},
+	{"skipped", RESULT_STRING | OR_NULL, VIA(system, obstacle), .help = "why the VM cannot be scanned"},
+	{"result", RESULT_STRING, FROM(verdict), .values = "clean|vulnerable|unknown", COLUMN(3, "RESULT")},
+	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(9, "NOTE", COLUMN_OWN), .help = "why the result is unknown; the counts and findings are then absent"},
+	{"scanned", RESULT_TIME | OR_NULL, VIA(system, record.time)},
+	{"", RESULT_KEYS, VIA(system, record), WHEN(is_known), .of = &findings_result},
+	{0},
+};
+#undef S
+static const struct result system_result = {"ScannedSystem", system_keys};
+
+struct view_row {
+	const struct scan_view *view;
+	struct api *api;
+	uint64_t counts[VERDICTS];
+};
+
+static void put_systems(const void *row, struct result_out *out)
+{
+	const struct view_row *r = row;
+
+	for (size_t i = 0; i < r->view->n; i++) {
+		const struct scan_system *s = &r->view->systems[i];
+		const char *reason = why_unknown(r->view, s);
+
+		if (scope_shows(r->api, r->api->caller, s->kind, s->name))
+			result_put_row(out, &(struct system_row){s, verdict_names[verdict_of(r->view, s)], reason, !reason});
+	}
 }
+
+#define S struct view_row
+static const struct result_key scans_list_keys[] = {
+	{"enabled", RESULT_BOOLEAN, VIA(view, is_defined)},
+	{"scanned", RESULT_TIME | OR_NULL, VIA(view, time)},
+	{"systems", RESULT_OBJECT | AS_LIST, .put = put_systems, .of = &system_result},
+	{0},
+};
+const struct result scans_list_result = {"ScanReport", scans_list_keys};
+
+static const struct result_key scans_status_keys[] = {
+	{"scanned", RESULT_TIME | OR_NULL, VIA(view, time)},
+	{"clean", RESULT_INTEGER, FROM(counts[CLEAN]), .help = "systems"},
+	{"vulnerable", RESULT_INTEGER, FROM(counts[VULNERABLE]), .help = "systems"},
+	{"unknown", RESULT_INTEGER, FROM(counts[UNKNOWN]), .help = "systems"},
+	{0},
+};
+const struct result scans_status_result = {"VulnerabilityScanStatus", scans_status_keys};
+#undef S
 
 int scans_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	const struct scan_view *v = scans_view(api);
-
-	pack_map(out);
-	pack_kv_bool(out, "enabled", v->is_defined);
-	pack_time(v->time, out);
-	pack_key(out, "systems");
-	pack_array(out);
-	for (size_t i = 0; i < v->n; i++) {
-		const struct scan_system *s = &v->systems[i];
-
-		if (!scope_shows(api, api->caller, s->kind, s->name))
-			continue;
-		pack_map(out);
-		pack_kv_str(out, "kind", s->kind);
-		pack_kv_str(out, "name", s->name);
-		pack_kv_u64(out, "id", s->record.id);
-		pack_kv_str(out, "skipped", s->obstacle);
-		pack_kv_str(out, "result", verdict_names[verdict_of(v, s)]);
-		pack_kv_str(out, "reason", why_unknown(v, s));
-		pack_time(s->record.time, out);
-		if (!why_unknown(v, s))
-			pack_findings(&s->record, out);
-		pack_end(out);
-	}
-	pack_end(out);
-	pack_end(out);
+	result_pack(out, &scans_list_result, &(struct view_row){scans_view(api), .api = api});
 	return 0;
 }
 
@@ -258,13 +293,11 @@ static uint64_t count(const struct scan_view *v, enum verdict verdict)
 
 void scans_pack_status(struct api *api, const char *, struct pack *p)
 {
-	const struct scan_view *v = scans_view(api);
+	struct view_row row = {.view = scans_view(api)};
 
-	pack_map(p);
-	pack_time(v->time, p);
 	for (enum verdict i = 0; i < VERDICTS; i++)
-		pack_kv_u64(p, verdict_names[i], count(v, i));
-	pack_end(p);
+		row.counts[i] = count(row.view, i);
+	result_pack(p, &scans_status_result, &row);
 }
 
 static bool raises(const struct scan_view *v, const struct scan_system *s, int alert)

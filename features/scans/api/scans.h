@@ -51,6 +51,7 @@ extern const struct job_kind scan_job_kind;
 /* results.c */
 extern const struct alert_type scans_alerts[];
 extern const struct metric scans_metrics[];
+extern const struct result scans_list_result, scans_status_result;
 const struct scan_view *scans_view(struct api *api);
 void scans_free_view(struct scan_view *v);
 bool scans_are_stale(const struct scan_view *v);

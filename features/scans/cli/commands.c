@@ -4,40 +4,28 @@
 #include "cli/objects/job.h"
 #include "cli/cluster/placement.h"
 #include "features/scans/kinds/scan.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <string.h>
 
+static void add_note(struct table *t, const char *key, const struct msgpack_object *system)
+{
+	const struct msgpack_object *findings = unpack_key(system, "findings");
+	char text[CELL_BYTES];
+
+	table_cell(t, "%s", text_copy(findings ? unpack_at(findings, 0) : unpack_key(system, key), text, sizeof text));
+}
+
 static void print_systems(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"KIND",    "NAME", "RESULT",  "HIGH", "MEDIUM",
-					     "UNRATED", "LOW",  "UNFIXED", "NOTE"};
-	static const char *const counts[] = {"high", "medium", "unrated", "low", "unfixed"};
-	const struct msgpack_object *system;
 	char text[CELL_BYTES];
-	struct table t;
 
 	if (!flag_of(result, "enabled")) {
 		(void)printf("Scans are not configured (kedge explain " SCAN_KIND ").\n");
 		return;
 	}
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (system = unpack_at(unpack_key(result, "systems"), i)); i++) {
-		const struct msgpack_object *findings = unpack_key(system, "findings");
-
-		table_text_cell(&t, system, "kind");
-		table_text_cell(&t, system, "name");
-		table_text_cell(&t, system, "result");
-		for (size_t k = 0; k < ARRAY_LEN(counts); k++)
-			if (findings)
-				table_cell(&t, "%u", (unsigned)number_of(system, counts[k]));
-			else
-				table_cell(&t, "-");
-		table_cell(
-			&t, "%s",
-			text_copy(findings ? unpack_at(findings, 0) : unpack_key(system, "reason"), text, sizeof text));
-	}
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"systems", "ScannedSystem", .add_own_cell = add_note}, result);
 	if (text_of(result, "scanned", text, sizeof text)[0])
 		(void)printf("\nScanned at %s.\n", text);
 }

@@ -7,6 +7,7 @@
 #include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
 #include "features/containers/cli/containers.h"
+#include "cli/output/result_table.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -30,13 +31,15 @@ static void describe_progress(const struct msgpack_object *status, char ret[CELL
 		       (unsigned)number_of(status, "ready"), (unsigned)number_of(status, "updated"));
 }
 
+static void add_template(struct table *t, const char *key, const struct msgpack_object *member)
+{
+	table_cell(t, "%s", flag_of(member, key) ? "current" : "outdated");
+}
+
 static void print_set(const char *name, const struct msgpack_object *status)
 {
-	static const char *const titles[] = {"MEMBER", "STATE", "NODE", "TEMPLATE", "REASON"};
-	const struct msgpack_object *member;
 	char text[ANSWER_BYTES_MAX];
 	uint64_t forecast;
-	struct table t;
 
 	describe_progress(status, text);
 	(void)printf("vm-set %s is %s\n", name, text);
@@ -51,15 +54,7 @@ static void print_set(const char *name, const struct msgpack_object *status)
 	if (unpack_u64(unpack_key(status, "forecast_percent"), &forecast))
 		(void)printf("Forecast load: %u%% of one member\n", (unsigned)forecast);
 	(void)printf("Definition: kedge get vm-set %s\n\n", name);
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (member = unpack_at(unpack_key(status, "members"), i)); i++) {
-		table_text_cell(&t, member, "name");
-		table_text_cell(&t, member, "state");
-		table_text_cell(&t, member, "node");
-		table_cell(&t, "%s", flag_of(member, "updated") ? "current" : "outdated");
-		table_text_cell(&t, member, "reason");
-	}
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"members", "VmSetMember", .add_own_cell = add_template}, status);
 }
 
 static int show(const struct args *args, struct err *e)

@@ -31,9 +31,8 @@ static int check_condition(struct api *api, const struct store_vm *vm, struct er
 		return err_set_in(e, PROTO_E_NOT_FOUND, "vm", "VM '%s' not found (kedge vm ls)", name);
 	case VM_IS_ISOLATED:
 	case VM_IS_ISOLATED_STANDBY:
-		return err_set_in(e, PROTO_E_CONFLICT, "vm",
-				  "VM '%s' is isolated, but its copies would not be; run `kedge vm reconnect %s` first",
-				  name, name);
+		(void)err_set_in(e, PROTO_E_CONFLICT, "vm", "VM '%s' is isolated, but its copies would not be", name);
+		return err_suggest(e, PROTO_E_CONFLICT, "vm.reconnect", name, "; run `kedge vm reconnect %s` first", name);
 	case VM_IS_RESTORING:
 		return err_set_in(e, PROTO_E_CONFLICT, "vm",
 				  "VM '%s' is being restored; try again when that is complete (kedge job ls)", name);
@@ -43,8 +42,7 @@ static int check_condition(struct api *api, const struct store_vm *vm, struct er
 		break;
 	}
 	if (vm->owner || vm->spec.run)
-		return err_set_in(e, PROTO_E_CONFLICT, "vm",
-				  "VM '%s' is not stopped; run `kedge vm stop %s --wait` first", name, name);
+		return err_suggest(e, err_set_in(e, PROTO_E_CONFLICT, "vm", "VM '%s' is not stopped", name), "vm.stop", name, "; run `kedge vm stop %s --wait` first", name);
 	return 0;
 }
 
@@ -86,11 +84,10 @@ static int read_disk(struct api *api, const struct msgpack_object *params, struc
 				  "volume '%s' is being initialized or restored; try again when that is complete",
 				  disks[i].name);
 	(void)unpack_bool(unpack_key(params, "decrypt"), &decrypts);
-	if (disks[i].encrypted && !decrypts)
-		return err_set_in(e, PROTO_E_CONFLICT, "decrypt",
-				  "volume '%s' is encrypted, but images are not; accept that with --decrypt, or use "
-				  "kedge vm clone",
-				  disks[i].name);
+	if (disks[i].encrypted && !decrypts) {
+		(void)err_set_in(e, PROTO_E_CONFLICT, "decrypt", "volume '%s' is encrypted, but images are not", disks[i].name);
+		return err_needs_consent(e, PROTO_E_CONFLICT, "decrypt", "; accept that with --decrypt, or use kedge vm clone");
+	}
 	memcpy(ret->volume, disks[i].id, sizeof ret->volume);
 	ret->needs_uefi = i == 0 && disks[all - 1].disk == VM_FIRMWARE_DISK;
 	(void)snprintf(ret->job.summary, sizeof ret->job.summary, "%.63s disk %.63s", vm, names[i].name);
@@ -120,7 +117,7 @@ static int capture(struct api *api, const struct msgpack_object *params, struct 
 	struct pack p = {.out = &spec};
 
 	jobs_derive_id(params, r.job.id);
-	call_params(ARGS(ARG_STR("id", r.job.id)), &c->result);
+	result_encode(&job_id_result, &(struct job_reference){r.job.id}, &c->result);
 	if (store_job(api->store, r.job.id, &(struct store_job){0}))
 		return 0;
 	if (read_vm(api, params, &r, e) < 0 || read_disk(api, params, &r, e) < 0 || read_image(api, params, &r, e) < 0)
@@ -149,7 +146,7 @@ static const struct param params_capture[] = {
 
 static const struct method methods[] = {
 	{"image.capture", METHOD_DERIVED, VERB_WRITE, "image", params_capture, .is_strict = true,
-	 .scope = SCOPE_FILTERED, .change = capture, .summary = "Make an image from a disk of a stopped VM"},
+	 .scope = SCOPE_FILTERED, .change = capture, .result = &job_id_result, .summary = "Make an image from a disk of a stopped VM"},
 	{0},
 };
 

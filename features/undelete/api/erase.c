@@ -163,7 +163,6 @@ static int plan(struct order *o, const struct msgpack_object *params, struct cha
 int method_vm_erase(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct buf own = {0}, *effects = c->effects ? c->effects : &own;
-	struct pack result = {.out = &c->result};
 	char name[NAME_BYTES_MAX] = "";
 	struct order o = {.api = api};
 	bool cancels = false;
@@ -185,9 +184,7 @@ int method_vm_erase(struct api *api, const struct msgpack_object *params, struct
 	o.erasure.keeps_disks = cancels;
 	rc = cancels ? 0 : plan(&o, params, c, effects, e);
 	change_add(c, &command_vm_erasure_type, &o.erasure);
-	pack_map(&result);
-	effects_pack(effects, &result);
-	pack_end(&result);
+	result_encode(&effects_result, effects, &c->result);
 	buf_free(&own);
 	return rc;
 }

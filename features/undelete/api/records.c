@@ -69,59 +69,92 @@ void deleted_add_not_found(const char *name, struct change *c)
 	change_add(c, &command_vm_erasure_type, &nothing);
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
+struct volume_row {
+	char name[NAME_BYTES_MAX];
+	uint64_t size;
+	usec_t erase_at;
+};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
+#define S struct volume_row
+static const struct result_key volume_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"size", RESULT_INTEGER, FROM(size)},
+	{"erase", RESULT_BOOLEAN, FROM(erase_at)},
+	{0},
+};
+#undef S
+static const struct result volume_result = {"DeletedVolume", volume_keys};
+
+struct vm_row {
+	const struct deleted_vm *vm;
+	struct err obstacle;
+	bool erases_snapshots;
+	struct volume_row volumes[ARRAY_LEN(((struct deleted_vm *)0)->disks)];
+	size_t n_volumes;
+	usec_t erase_at;
+};
+
+#define S struct vm_row
+static const struct result_key vm_keys[] = {
+	{"name", RESULT_STRING, VIA(vm, spec.name), COLUMN(1, "NAME")},
+	{"uuid", RESULT_STRING, VIA(vm, spec.uuid), COLUMN(2, "UUID")},
+	{"project", RESULT_STRING, VIA(vm, project)},
+	{"deleted", RESULT_TIME | OR_NULL, VIA(vm, deleted), COLUMN(3, "DELETED")},
+	{"deleted_by", RESULT_STRING, VIA(vm, actor), COLUMN(4, "BY")},
+	{"run", RESULT_BOOLEAN, VIA(vm, spec.run), .help = "undeleting it starts it"},
+	{"obstacle", RESULT_STRING | OR_NULL, FROM(obstacle.text), .help = "why it cannot be undeleted"},
+	{"erase_snapshots", RESULT_BOOLEAN, FROM(erases_snapshots)},
+	{"volumes", RESULT_OBJECT | AS_LIST, EACH(volumes, n_volumes), .of = &volume_result, COLUMN(6, "VOLUMES", COLUMN_OWN)},
+	{"erase_at", RESULT_TIME | OR_NULL, FROM(erase_at), COLUMN(5, "ERASE AT", COLUMN_OWN), .help = "the first time at which any of its data is erased"},
+	{0},
+};
+#undef S
+static const struct result vm_result = {"DeletedVm", vm_keys};
+
+static void put_true(const void *, struct result_out *out)
+{
+	result_put_bool(out, true);
 }
+
+#define S struct listing
+static const struct result_key deleted_list_keys[] = {
+	{"available", RESULT_BOOLEAN, .put = put_true, .help = "always true"},
+	{"vms", RESULT_OBJECT | AS_STREAM, .of = &vm_result},
+	{"omitted", RESULT_INTEGER, FROM(next), .help = "the VMs that did not fit"},
+	{0},
+};
+#undef S
+const struct result deleted_list_result = {"DeletedVmList", deleted_list_keys};
 
 static void pack_record(struct api *api, const struct deleted_vm *vm, struct pack *p)
 {
 	bool erases = vm->snapshots != ERASES_NO_SNAPSHOTS;
-	usec_t first = erases ? vm->erase_at : 0, at;
-	struct err obstacle = {0};
+	struct vm_row row = {vm, .erases_snapshots = erases, .erase_at = erases ? vm->erase_at : 0};
 	struct store_volume v;
 
-	pack_map(p);
-	pack_kv_str(p, "name", vm->spec.name);
-	pack_kv_str(p, "uuid", vm->spec.uuid);
-	pack_kv_str(p, "project", vm->project);
-	pack_time(p, "deleted", vm->deleted);
-	pack_kv_str(p, "deleted_by", vm->actor);
-	pack_kv_bool(p, "run", vm->spec.run);
-	pack_kv_str(p, "obstacle", store_deleted_check(api->store, vm, &obstacle) < 0 ? obstacle.text : NULL);
-	pack_kv_bool(p, "erase_snapshots", erases);
-	pack_key(p, "volumes");
-	pack_array(p);
+	if (store_deleted_check(api->store, vm, &row.obstacle) >= 0)
+		row.obstacle.text[0] = '\0';
 	for (const struct deleted_disk *disk = vm->disks; disk < vm->disks + vm->n_disks; disk++) {
+		struct volume_row *volume = row.volumes + row.n_volumes;
+
 		if (!deleted_has_volume(api, vm, disk, &v))
 			continue;
-		at = store_deleted_erase_at(api->store, vm->project, disk->id);
-		pack_map(p);
-		pack_kv_str(p, "name", v.name);
-		pack_kv_u64(p, "size", v.size);
-		pack_kv_bool(p, "erase", at > 0);
-		pack_end(p);
-		if (at && (!first || at < first))
-			first = at;
+		row.n_volumes++;
+		memcpy(volume->name, v.name, sizeof volume->name);
+		volume->size = v.size;
+		volume->erase_at = store_deleted_erase_at(api->store, vm->project, disk->id);
+		if (volume->erase_at && (!row.erase_at || volume->erase_at < row.erase_at))
+			row.erase_at = volume->erase_at;
 	}
-	pack_end(p);
-	pack_time(p, "erase_at", first);
-	pack_end(p);
+	result_pack(p, &vm_result, &row);
 }
 
 int method_vm_deleted(struct api *api, const struct msgpack_object *, struct listing *l, struct err *)
 {
 	struct deleted_vm vm = {0};
 
-	if (!l->after[0]) {
-		pack_map(&l->p);
-		pack_kv_bool(&l->p, "available", true);
-		pack_key(&l->p, "vms");
-		pack_array(&l->p);
-	}
+	if (l->position == 0)
+		(void)result_pack_until(&l->p, &deleted_list_result, l, &l->position);
 	text_fit(vm.spec.uuid, sizeof vm.spec.uuid, l->after);
 	while (store_deleted_next(api->store, NULL, &vm)) {
 		bool is_listed = is_visible(api, &vm) && has_data(api, &vm);
@@ -134,8 +167,6 @@ int method_vm_deleted(struct api *api, const struct msgpack_object *, struct lis
 		if (clock_boottime() >= l->until)
 			return METHOD_GOES_ON;
 	}
-	pack_end(&l->p);
-	pack_kv_u64(&l->p, "omitted", l->next);
-	pack_end(&l->p);
+	CHECK(result_pack_until(&l->p, &deleted_list_result, l, &l->position));
 	return 0;
 }

@@ -233,10 +233,19 @@ static void keep_serial_numbers(struct revival *r, struct change *c)
 	}
 }
 
+#define S struct revival
+static const struct result_key undelete_keys[] = {
+	{"name", RESULT_STRING, FROM(vm.spec.name)},
+	{"uuid", RESULT_STRING, FROM(vm.spec.uuid)},
+	{"", RESULT_KEYS, FROM(effects), .of = &effects_result},
+	{0},
+};
+#undef S
+const struct result undelete_result = {"VmUndeleted", undelete_keys};
+
 static void report(struct revival *r, struct change *c)
 {
 	const struct resource_key key = resource_key("vm", r->vm.spec.name);
-	struct pack p = {.out = &c->result};
 
 	controller_add_event(c, &key, "undeleted");
 	if (r->vm.spec.run)
@@ -245,11 +254,7 @@ static void report(struct revival *r, struct change *c)
 	if (c->effects)
 		buf_append(c->effects, r->effects.data, r->effects.len);
 	c->result.len = 0;
-	pack_map(&p);
-	pack_kv_str(&p, "name", key.name);
-	pack_kv_str(&p, "uuid", r->vm.spec.uuid);
-	effects_pack(&r->effects, &p);
-	pack_end(&p);
+	result_encode(&undelete_result, r, &c->result);
 }
 
 int method_vm_undelete(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

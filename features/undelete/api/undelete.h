@@ -14,6 +14,7 @@ struct eraser {
 };
 
 extern const struct feature undelete_feature[];
+extern const struct result deleted_list_result, undelete_result;
 
 /* ---- records.c ---- */
 

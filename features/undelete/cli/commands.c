@@ -5,22 +5,21 @@
 #include "cli/objects/apply_outcome.h"
 #include "cli/arguments/size.h"
 #include "cli/output/times.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <string.h>
 
-static void add_row(const struct msgpack_object *vm, struct table *t)
+static void add_own_cell(struct table *t, const char *key, const struct msgpack_object *vm)
 {
 	const struct msgpack_object *volumes = unpack_key(vm, "volumes");
 	char text[CELL_BYTES];
 	struct buf names = {0};
 
-	table_cell(t, "%s", text_of(vm, "name", text, sizeof text));
-	table_cell(t, "%s", text_of(vm, "uuid", text, sizeof text));
-	(void)text_of(vm, "deleted", text, sizeof text);
-	table_cell(t, "%s", time_localize(text, sizeof text));
-	table_cell(t, "%s", text_of(vm, "deleted_by", text, sizeof text));
-	table_cell(t, "%s", *text_of(vm, "erase_at", text, sizeof text) ? time_localize(text, sizeof text) : "never");
+	if (strcmp(key, "erase_at") == 0) {
+		table_cell(t, "%s", *text_of(vm, key, text, sizeof text) ? text : "never");
+		return;
+	}
 	for (size_t i = 0; i < unpack_count(volumes); i++)
 		buf_printf(&names, "%s%s", i ? ", " : "", text_of(unpack_at(volumes, i), "name", text, sizeof text));
 	table_cell(t, "%s", names.len ? (const char *)names.data : "-");
@@ -29,23 +28,14 @@ static void add_row(const struct msgpack_object *vm, struct table *t)
 
 static int list(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"NAME", "UUID", "DELETED", "BY", "ERASE AT", "VOLUMES"};
+	static const struct result_view view = {"vms", "DeletedVm", "No deleted VMs.", add_own_cell, .has_projects = true};
 	struct rpc_answer answer = {0};
 	int rc = ask_call(args, ASK_READ, "vm.deleted", NULL, &answer, e);
-	const struct msgpack_object *vms = unpack_key(answer.result, "vms");
-	struct table t;
 
-	if (rc == 0 && args->json) {
+	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
-	} else if (rc == 0 && unpack_count(vms) == 0) {
-		(void)printf("No deleted VMs.\n");
-	} else if (rc == 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; i < unpack_count(vms); i++)
-			add_row(unpack_at(vms, i), &t);
-		table_add_projects(&t, vms);
-		table_print(&t, "");
-	}
+	else if (rc == 0)
+		(void)result_view_print(&view, answer.result);
 	if (number_of(answer.result, "omitted"))
 		print_warning("%u more are not listed", (unsigned)number_of(answer.result, "omitted"));
 	rpc_free(&answer);

@@ -8,22 +8,6 @@
 
 #include <stdlib.h>
 
-static void pack_status(struct api *api, const char *name, struct pack *p)
-{
-	struct inventory *inventory = inventory_load(api, name);
-	struct gitops_status status;
-
-	gitops_status_load(api->store, name, &status);
-	pack_map(p);
-	pack_kv_str(p, "state", gitops_state_name(status.state));
-	pack_kv_str(p, "commit", inventory->commit[0] ? inventory->commit : NULL);
-	pack_kv_u64(p, "objects", inventory->n);
-	pack_kv_u64(p, "drifted", status.drifted);
-	sources_pack_live(api, name, status.error.text, p);
-	pack_end(p);
-	free(inventory);
-}
-
 static void judge_objects(struct api *api, const char *name, struct readiness *r)
 {
 	struct inventory *inventory = inventory_load(api, name);
@@ -85,6 +69,7 @@ const struct kind_ops source_ops = {
 	.outlasts_grant = true,
 	.gives_access = true,
 	.readiness = judge,
-	.status = pack_status,
+	.status = sources_pack_status,
+	.status_result = &source_status_result,
 	.release = inventory_delete,
 };

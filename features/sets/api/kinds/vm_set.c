@@ -20,51 +20,76 @@ static const char *state_of(const struct member_vm *m)
 	return m->status.phase == SET_NEW ? "starting" : m->status.phase == SET_HALTED ? "failed" : "draining";
 }
 
-static void pack_members(struct api *api, const struct vm_set_spec *set, const char *name, struct pack *p)
-{
-	struct member_vm members[GROUP_VMS_MAX];
-	size_t n = vm_set_members(api, name, members);
-	double forecast = vm_set_forecast(api, name, members, n);
-	struct vm_set_private private;
+struct member_row {
+	const char *name, *state, *reason;
 	struct store_node node;
+	bool is_updated, awaits_drain;
+};
 
-	vm_set_load_private(api, name, &private);
-	pack_kv_str(p, "kernel_digest", private.kernel[0] ? private.kernel : NULL);
-	pack_kv_str(p, "initrd_digest", private.initrd[0] ? private.initrd : NULL);
-	pack_key(p, "forecast_percent");
-	if (isnan(forecast))
-		pack_nil(p);
-	else
-		pack_u64(p, (uint64_t)(100 * forecast));
-	pack_key(p, "members");
-	pack_array(p);
-	for (const struct member_vm *m = members; m < members + n; m++) {
-		pack_map(p);
-		pack_kv_str(p, "name", m->vm->spec.name);
-		pack_kv_str(p, "state", controller_is_informed(api) ? state_of(m) : "unknown");
-		pack_kv_str(p, "node", store_node(api->store, m->vm->owner, &node) ? node.name : NULL);
-		pack_kv_bool(p, "updated", m->status.version == private.version);
-		if (member_awaits_drain(set, m)) {
-			pack_kv_str(p, "reason", "waiting until its guest is drained (kedge vm-set drained)");
-			pack_kv_bool(p, "awaits_drain", true);
-		} else {
-			pack_kv_str(p, "reason", m->reason[0] ? m->reason : NULL);
-		}
-		pack_end(p);
-	}
-	pack_end(p);
-	buf_free(&private.user_data);
-}
+#define S struct member_row
+static const struct result_key member_keys[] = {
+	{"name", RESULT_STRING, FROM(name), COLUMN(1, "MEMBER")},
+	{"state", RESULT_STRING, FROM(state), .values = "starting|ready|unready|failed|draining|deleting|unknown", COLUMN(2, "STATE")},
+	{"node", RESULT_STRING | OR_NULL, FROM(node.name), COLUMN(3, "NODE")},
+	{"updated", RESULT_BOOLEAN, FROM(is_updated), COLUMN(4, "TEMPLATE", COLUMN_OWN)},
+	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(5, "REASON")},
+	{"awaits_drain", RESULT_BOOLEAN | OR_ABSENT, FROM(awaits_drain), .help = "it leaves after `vm-set.drained`"},
+	{0},
+};
+#undef S
+static const struct result member_result = {"VmSetMember", member_keys};
 
-static void pack_schedule(const struct vm_set_spec *set, struct pack *p)
+struct set_row {
+	struct api *api;
+	struct vm_set_spec spec;
+	struct vm_set_status status;
+	struct vm_set_private private;
+	struct member_vm members[GROUP_VMS_MAX];
+	size_t n_members;
+	const char *state, *error, *limit;
+	struct err wait;
+	usec_t next_period;
+	int64_t forecast_percent; /* negative: unknown */
+};
+
+static void put_members(const void *row, struct result_out *out)
 {
-	usec_t next = vm_set_next_period(&set->scale, clock_cluster());
-	char time[32] = "";
+	const struct set_row *set = row;
 
-	if (next != USEC_INFINITY)
-		clock_format(next, time, sizeof time);
-	pack_kv_str(p, "next_period", time[0] ? time : NULL);
+	for (const struct member_vm *m = set->members; m < set->members + set->n_members; m++) {
+		struct member_row member = {.name = m->vm->spec.name,
+					    .state = controller_is_informed(set->api) ? state_of(m) : "unknown",
+					    .reason = m->reason,
+					    .is_updated = m->status.version == set->private.version,
+					    .awaits_drain = member_awaits_drain(&set->spec, m)};
+
+		if (member.awaits_drain)
+			member.reason = "waiting until its guest is drained (kedge vm-set drained)";
+		if (!store_node(set->api->store, m->vm->owner, &member.node))
+			member.node.name[0] = '\0';
+		result_put_row(out, &member);
+	}
 }
+
+#define S struct set_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|standby"},
+	{"desired", RESULT_INTEGER, FROM(status.desired)},
+	{"ready", RESULT_INTEGER, FROM(status.ready)},
+	{"updated", RESULT_INTEGER, FROM(status.updated)},
+	{"scaled", RESULT_STRING | OR_NULL, FROM(status.scaled), .help = "the last scaling, and its reason"},
+	{"error", RESULT_STRING | OR_NULL, FROM(error)},
+	{"limit", RESULT_STRING | OR_NULL, FROM(limit), .help = "why it cannot grow"},
+	{"delay", RESULT_STRING, FROM(wait.text), KNOWN(wait.code), .help = "what the removal of a member waits for"},
+	{"next_period", RESULT_TIME | OR_NULL, FROM(next_period)},
+	{"kernel_digest", RESULT_STRING | OR_NULL, FROM(private.kernel)},
+	{"initrd_digest", RESULT_STRING | OR_NULL, FROM(private.initrd)},
+	{"forecast_percent", RESULT_INTEGER | OR_UNKNOWN, FROM(forecast_percent), .help = "the load, in percent of one member"},
+	{"members", RESULT_OBJECT | AS_LIST, .put = put_members, .of = &member_result},
+	{0},
+};
+#undef S
+static const struct result status_result = {"VmSetStatus", status_keys};
 
 /* Its stored error is then the cause, and no failure. */
 static bool is_limited(const struct vm_set_status *s)
@@ -87,28 +112,27 @@ static struct err find_wait(struct api *api, const char *name, const struct vm_s
 
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
-	struct vm_set_spec *set = xcalloc(1, sizeof *set);
+	struct set_row *set = xcalloc(1, sizeof *set);
 	struct store_resource row;
-	struct vm_set_status s;
-	struct err wait;
+	double forecast;
+	usec_t next;
 
-	if (!kind_load(api, &vm_set_ops, name, set))
-		memset(set, 0, sizeof *set);
+	if (!kind_load(api, &vm_set_ops, name, &set->spec))
+		memset(&set->spec, 0, sizeof set->spec);
 	(void)store_resource(api->store, VM_SET_KIND, name, &row);
-	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &s);
-	wait = find_wait(api, name, &s);
-	pack_map(p);
-	pack_kv_str(p, "state", s.revision == row.revision ? s.state : "pending");
-	pack_kv_u64(p, "desired", s.desired);
-	pack_kv_u64(p, "ready", s.ready);
-	pack_kv_u64(p, "updated", s.updated);
-	pack_kv_str(p, "scaled", s.scaled[0] ? s.scaled : NULL);
-	pack_kv_str(p, "error", s.error[0] && !is_limited(&s) ? s.error : NULL);
-	pack_kv_str(p, "limit", is_limited(&s) ? s.error : NULL);
-	pack_kv_str(p, "delay", wait.code ? wait.text : NULL);
-	pack_schedule(set, p);
-	pack_members(api, set, name, p);
-	pack_end(p);
+	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &set->status);
+	vm_set_load_private(api, name, &set->private);
+	set->api = api;
+	set->state = set->status.revision == row.revision ? set->status.state : "pending";
+	*(is_limited(&set->status) ? &set->limit : &set->error) = set->status.error;
+	set->wait = find_wait(api, name, &set->status);
+	next = vm_set_next_period(&set->spec.scale, clock_cluster());
+	set->next_period = next == USEC_INFINITY ? 0 : next;
+	set->n_members = vm_set_members(api, name, set->members);
+	forecast = vm_set_forecast(api, name, set->members, set->n_members);
+	set->forecast_percent = isnan(forecast) ? -1 : (int64_t)(100 * forecast);
+	result_pack(p, &status_result, set);
+	buf_free(&set->private.user_data);
 	free(set);
 }
 
@@ -205,6 +229,7 @@ const struct kind_ops vm_set_ops = {
 	.references = vm_set_pack_references,
 	.release = vm_set_release,
 	.status = pack_status,
+	.status_result = &status_result,
 	.readiness = judge,
 	.check_delete = check_delete,
 	.deletion_effects = add_effects,
