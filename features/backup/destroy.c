@@ -17,7 +17,10 @@ int backups_check_destroy(const struct backups *b, const char *id, const struct 
 
 	store_watch_load(b->config.store, &row->key, &watch);
 	if (watch.held_before)
-		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "the points of '%s' are on hold after an unusual backup", row->vm), "backup.release", row->vm, "; run `kedge backup release` first");
+		return err_suggest(
+			e,
+			err_set(e, PROTO_E_CONFLICT, "the points of '%s' are on hold after an unusual backup", row->vm),
+			"backup.release", row->vm, "; run `kedge backup release` first");
 	if (subject_exists(b->config.store, b->config.node, row) && row->points > 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "VM '%s' still exists; only the backups of a deleted VM can be deleted as a whole",

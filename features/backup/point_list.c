@@ -69,7 +69,8 @@ static const struct result_key point_keys[] = {
 	{"renamed", RESULT_BOOLEAN | OR_ABSENT, FROM(is_renamed)},
 	{"vm_exists", RESULT_BOOLEAN, FROM(is_current)},
 	{"", RESULT_KEYS, .of = &source_result},
-	{"holders", RESULT_OBJECT | AS_LIST, EACH_BEHIND(holders, n_holders), WHEN(holders), .of = &holder_result, .help = "for the target builtin"},
+	{"holders", RESULT_OBJECT | AS_LIST, EACH_BEHIND(holders, n_holders), WHEN(holders), .of = &holder_result,
+	 .help = "for the target builtin"},
 	{0},
 };
 static const struct result point_result = {"Point", point_keys};
@@ -103,7 +104,8 @@ static void pack_point(struct task *t, const struct catalog *catalog, const stru
 				      .holders = holders ? holders->of : nullptr,
 				      .n_holders = holders ? holders->n : 0,
 				      .snapshot = name_is_valid(found->point.name) ? found->point.name : nullptr,
-				      .is_renamed = source->directory[0] && strcmp(source->cluster, catalog->cluster) != 0,
+				      .is_renamed =
+					      source->directory[0] && strcmp(source->cluster, catalog->cluster) != 0,
 				      .is_current = catalog_is_current(catalog, found)};
 
 	result_pack(p, &point_result, &row);

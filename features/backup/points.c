@@ -501,7 +501,8 @@ void points_run(struct task *t)
 	if (rc == 0 && !t->query.at[0])
 		describe_volumes(s);
 	if (rc == 0)
-		point_list_pack(t, &(struct point_list){&s->found, s->descriptions, s->warnings, .n_warnings = s->n_warnings});
+		point_list_pack(
+			t, &(struct point_list){&s->found, s->descriptions, s->warnings, .n_warnings = s->n_warnings});
 	free(s->descriptions);
 	free(s->rows);
 	free(s->found.sources);

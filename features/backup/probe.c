@@ -89,7 +89,8 @@ bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_T
 
 #define S struct repository_space
 static const struct result_key target_space_keys[] = {
-	{"total_bytes", RESULT_INTEGER | OR_ABSENT, FROM(total_bytes), .help = "absent if the target does not report it"},
+	{"total_bytes", RESULT_INTEGER | OR_ABSENT, FROM(total_bytes),
+	 .help = "absent if the target does not report it"},
 	{"free_bytes", RESULT_INTEGER, FROM(free_bytes), WHEN(total_bytes)},
 	{"recycle_bin", RESULT_STRING | OR_NULL, FROM(recycle_bin)},
 	{0},

@@ -417,7 +417,8 @@ void dry_run_pack(const struct buf *effects, const struct buf *planned, struct p
 	if (planned && planned->len > 0)
 		CHECK(unpack_open(&u, planned->data, planned->len) == 0);
 	result_pack(out, &dry_run_result,
-		    &(struct dry_run_row){true, effects, unpack_key(u.root, "warnings"), .manual = unpack_key(u.root, "manual")});
+		    &(struct dry_run_row){true, effects, unpack_key(u.root, "warnings"),
+					  .manual = unpack_key(u.root, "manual")});
 	unpack_free(&u);
 }
 

@@ -391,9 +391,11 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 	if (find_row(api, params, &source, &row, e) < 0)
 		return e->code;
 	if (subject_kind(row.key.uuid) != SUBJECT_VM)
-		return err_suggest(e, err_set(e, PROTO_E_INVALID, "%s cannot boot", row.vm), "backup.verify", row.vm, "; use kedge backup verify");
+		return err_suggest(e, err_set(e, PROTO_E_INVALID, "%s cannot boot", row.vm), "backup.verify", row.vm,
+				   "; use kedge backup verify");
 	if (!row.newest_point[0])
-		return err_suggest(e, err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points", row.vm), "backup.run", row.vm, " (kedge backup run %s)", row.vm);
+		return err_suggest(e, err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points", row.vm), "backup.run",
+				   row.vm, " (kedge backup run %s)", row.vm);
 	jobs_derive_id(params, id);
 	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 	scope_enter(row.project, c);
@@ -463,7 +465,8 @@ static int check_cannot_undelete(struct api *api, const struct backup_source *so
 	if (!store_deleted_vm(api->store, source->key.uuid, &vm) || store_deleted_check(api->store, &vm, NULL) < 0)
 		return 0;
 	(void)err_set(e, PROTO_E_EXISTS, "the disks of the deleted VM still exist, with its newest data");
-	return err_suggest(e, PROTO_E_EXISTS, "vm.undelete", vm.spec.name, "; run `kedge vm undelete %s`, or restore a copy with --as NAME", vm.spec.name);
+	return err_suggest(e, PROTO_E_EXISTS, "vm.undelete", vm.spec.name,
+			   "; run `kedge vm undelete %s`, or restore a copy with --as NAME", vm.spec.name);
 }
 
 bool backup_wants_instant(const struct msgpack_object *params)

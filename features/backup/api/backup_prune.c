@@ -32,7 +32,10 @@ static int check_may_shorten(struct api *api, const struct backup_job *job, stru
 			       "alone first",
 			       job->source.vm);
 	if (watch.held_before)
-		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "%s has points on hold after an unusual backup", job->source.vm), "backup.release", job->source.vm, "; run `kedge backup release` first");
+		return err_suggest(
+			e,
+			err_set(e, PROTO_E_CONFLICT, "%s has points on hold after an unusual backup", job->source.vm),
+			"backup.release", job->source.vm, "; run `kedge backup release` first");
 	if (store_has_isolated(api->store, job->source.vm, job->source.key.uuid))
 		return err_set(e, PROTO_E_CONFLICT, "%s is isolated, so it keeps all points; reconnect it first",
 			       job->source.vm);

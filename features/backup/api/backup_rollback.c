@@ -96,7 +96,8 @@ static int check_stopped(const struct store_vm *vm, struct err *e)
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is still shutting down; repeat the command in a moment",
 			       name);
 	if (vm->spec.run)
-		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback", name), "vm.stop", name, ": kedge vm stop %s", name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback", name),
+				   "vm.stop", name, ": kedge vm stop %s", name);
 	return 0;
 }
 

@@ -60,7 +60,8 @@ int backup_check_condition(struct api *api, const struct store_vm *vm, const cha
 	case VM_IS_EXPORT:
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", name);
 	case VM_IS_DELETING:
-		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "VM '%s' is being deleted", name), "vm.undelete", name, "; `kedge vm undelete` brings it back");
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "VM '%s' is being deleted", name), "vm.undelete",
+				   name, "; `kedge vm undelete` brings it back");
 	case VM_IS_ISOLATED_STANDBY:
 	case VM_IS_TEST_COPY:
 	case VM_IS_STANDBY:
@@ -175,8 +176,10 @@ static const struct result_key backup_keys[] = {
 	{"pruned", RESULT_TIME | OR_NULL, FROM(pruned)},
 	{"prune_failures", RESULT_INTEGER, VIA(row, prune_failures)},
 	{"prune_error", RESULT_STRING | OR_NULL, FROM(prune_error)},
-	{"earlier_retention", RESULT_STRING | OR_NULL | MAY_LACK, FROM(earlier_retention), .help = "how many points stay although the policies no longer keep them"},
-	{"drill", RESULT_OBJECT, FROM(drill), KNOWN(drill.passed), .of = &drill_result, COLUMN(8, "LAST DRILL", COLUMN_OWN), .help = "the last one that passed"},
+	{"earlier_retention", RESULT_STRING | OR_NULL | MAY_LACK, FROM(earlier_retention),
+	 .help = "how many points stay although the policies no longer keep them"},
+	{"drill", RESULT_OBJECT, FROM(drill), KNOWN(drill.passed), .of = &drill_result,
+	 COLUMN(8, "LAST DRILL", COLUMN_OWN), .help = "the last one that passed"},
 	{"", RESULT_KEYS, FROM(skipped), .of = &skipped_disks_result},
 	{0},
 };
@@ -194,7 +197,8 @@ static const struct result uncovered_result = {"Uncovered", uncovered_keys};
 
 static const struct result_key backup_list_keys[] = {
 	{"backups", RESULT_OBJECT | AS_STREAM, .of = &backup_result},
-	{"uncovered", RESULT_OBJECT | AS_LIST | MAY_LACK, .put = uncovered_put, .of = &uncovered_result, .help = "the data that is in no backup policy, and is not disposable"},
+	{"uncovered", RESULT_OBJECT | AS_LIST | MAY_LACK, .put = uncovered_put, .of = &uncovered_result,
+	 .help = "the data that is in no backup policy, and is not disposable"},
 	{0},
 };
 const struct result backup_list_result = {"BackupList", backup_list_keys};

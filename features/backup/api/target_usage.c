@@ -62,7 +62,8 @@ static const struct result_key target_status_keys[] = {
 	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
 	{"measured", RESULT_TIME, VIA(usage, measured), WHEN(usage), .help = "when the following keys were read"},
 	{"", RESULT_KEYS, VIA(usage, space), WHEN(usage), .of = &target_space_result},
-	{"limit_in_hours", RESULT_INTEGER, FROM(hours), WHEN(has_forecast), .help = "until it is full, by the forecast"},
+	{"limit_in_hours", RESULT_INTEGER, FROM(hours), WHEN(has_forecast),
+	 .help = "until it is full, by the forecast"},
 	{0},
 };
 #undef S

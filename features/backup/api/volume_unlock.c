@@ -20,7 +20,9 @@ int method_volume_unlock(struct api *api, const struct msgpack_object *params, s
 		return e->code;
 	is_fetching = store_volume(api->store, body.volume, &v) && store_volume_is_fetching(&v);
 	if (!unpack_bool(unpack_key(params, "accept_data_loss"), &accepts) || !accepts) {
-		(void)err_set(e, PROTO_E_INVALID, is_fetching ? "what has not been restored would become zeroes; wait for the job" : "the volume may hold parts of two points; repeat the rollback");
+		(void)err_set(e, PROTO_E_INVALID,
+			      is_fetching ? "what has not been restored would become zeroes; wait for the job"
+					  : "the volume may hold parts of two points; repeat the rollback");
 		return err_needs_consent(e, PROTO_E_INVALID, "accept_data_loss", ", or add --accept-data-loss");
 	}
 	effect_add(c->effects, EFFECT_WARNING, "volume", body.volume,

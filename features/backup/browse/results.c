@@ -33,7 +33,8 @@ static void put_data(const void *row, struct result_out *out)
 static const struct result_key files_page_keys[] = {
 	{"pending", RESULT_BOOLEAN, .put = put_pending, .help = "repeat the request while it is true"},
 	{"entries", RESULT_OBJECT | AS_STREAM, WHEN(is_ready), .of = &files_entry_result},
-	{"next", RESULT_INTEGER | OR_ABSENT, FROM(next), .help = "the `offset` at which to continue; absent at the end"},
+	{"next", RESULT_INTEGER | OR_ABSENT, FROM(next),
+	 .help = "the `offset` at which to continue; absent at the end"},
 	{0},
 };
 const struct result files_page_result = {"PointFileList", files_page_keys};
@@ -42,7 +43,8 @@ static const struct result_key files_chunk_keys[] = {
 	{"pending", RESULT_BOOLEAN, .put = put_pending, .help = "repeat the request while it is true"},
 	{"bytes", RESULT_UINT64, FROM(bytes), WHEN(is_ready), .help = "the size of the whole file"},
 	{"data", RESULT_BINARY, .put = put_data, WHEN(is_ready), .help = "up to 512 KiB"},
-	{"next", RESULT_INTEGER | OR_ABSENT, FROM(next), .help = "the `offset` at which to continue; absent at the end"},
+	{"next", RESULT_INTEGER | OR_ABSENT, FROM(next),
+	 .help = "the `offset` at which to continue; absent at the end"},
 	{0},
 };
 const struct result files_chunk_result = {"PointFileChunk", files_chunk_keys};

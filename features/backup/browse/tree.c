@@ -97,7 +97,8 @@ static void pack_entry(const char *name, const struct guestfs_stat *st, struct p
 }
 
 /* Packs up to PAGE_ENTRIES entries of the directory @path, from number @offset on. Sets *@ret_next if more follow. */
-static int list_directory(const struct guestfs *g, const char *path, uint64_t offset, struct pack *p, uint64_t *ret_next, struct err *e)
+static int list_directory(const struct guestfs *g, const char *path, uint64_t offset, struct pack *p,
+			  uint64_t *ret_next, struct err *e)
 {
 	char **names = g->ls(g->h, path), *page[PAGE_ENTRIES + 1] = {0};
 	struct guestfs_stats *stats;
@@ -131,7 +132,8 @@ static int read_chunk(const struct guestfs *g, const char *path, uint64_t size, 
 
 	if (!data)
 		return fail(g, e);
-	result_pack(p, &files_chunk_result, &(struct files_page){true, offset + n < size ? offset + n : 0, size, data, n});
+	result_pack(p, &files_chunk_result,
+		    &(struct files_page){true, offset + n < size ? offset + n : 0, size, data, n});
 	free(data);
 	if (offset + n >= size || n > 0)
 		return 0;

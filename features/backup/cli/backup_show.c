@@ -187,7 +187,10 @@ static void add_summary_cell(struct table *t, const char *key, const struct msgp
  * without a policy. */
 static int list_summary(const struct args *args, struct err *e)
 {
-	static const struct result_view view = {"backups", "Backup", "this cluster has made no backups; to search a target: kedge backup ls --target NAME", .add_own_cell = add_summary_cell};
+	static const struct result_view view = {
+		"backups", "Backup",
+		"this cluster has made no backups; to search a target: kedge backup ls --target NAME",
+		.add_own_cell = add_summary_cell};
 	struct rpc_answer answer = {0};
 	int rc = ask_and_maybe_print(args, "backup.list", &answer, e);
 

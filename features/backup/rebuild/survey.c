@@ -482,7 +482,9 @@ static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 		if (p->out->len > (item->action > REBUILD_WITHHOLD ? PLAN_BYTES_MAX : ROUTINE_BYTES_MAX))
 			plan.omitted++;
 		else
-			result_pack(p, &object_result, &(struct object_row){item, actions[item->action], item->action == REBUILD_RESTORE ? item->point.time : 0});
+			result_pack(p, &object_result,
+				    &(struct object_row){item, actions[item->action],
+							 item->action == REBUILD_RESTORE ? item->point.time : 0});
 	CHECK(result_pack_until(p, &rebuild_plan_result, &plan, &position));
 }
 

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIELDS_SHOWN      6
+#define FIELDS_SHOWN 6
 
 #define IRREVERSIBLE(what) "not pruned, because a revert would not restore its " what ": delete it by hand"
 

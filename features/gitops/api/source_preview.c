@@ -28,10 +28,10 @@ void source_plan_name_objects(const struct buf *keys, struct buf *ret)
 }
 
 /* The rows of changes and fields are those maps in the result of the apply request. */
-#define PUT_COPY(key) \
+#define PUT_COPY(key)                                                  \
 	static void put_##key(const void *row, struct result_out *out) \
-	{ \
-		result_put_copy(out, unpack_key(row, #key)); \
+	{                                                              \
+		result_put_copy(out, unpack_key(row, #key));           \
 	}
 PUT_COPY(field)
 PUT_COPY(counts)
@@ -42,7 +42,8 @@ PUT_COPY(action)
 /* Like the drift, it has no values. */
 static const struct result_key field_keys[] = {
 	{"field", RESULT_STRING, .put = put_field},
-	{"counts", RESULT_STRING, .put = put_counts, .values = "at once|next start|never", .help = "when it takes effect"},
+	{"counts", RESULT_STRING, .put = put_counts, .values = "at once|next start|never",
+	 .help = "when it takes effect"},
 	{0},
 };
 static const struct result field_result = {"SourceChangedField", field_keys};
@@ -86,7 +87,8 @@ static const struct result_key source_plan_keys[] = {
 	{"error", RESULT_STRING | OR_NULL, FROM(error), .help = "with it, the other keys are absent"},
 	{"commit", RESULT_STRING, FROM(commit), WHEN(is_planned)},
 	{"applies", RESULT_STRING | AS_LIST, .put = put_applies, WHEN(is_planned), .help = "each as KIND NAME"},
-	{"changes", RESULT_OBJECT | AS_STREAM, WHEN(is_planned), .of = &change_result, .help = "of the first items of `applies`, in the same order"},
+	{"changes", RESULT_OBJECT | AS_STREAM, WHEN(is_planned), .of = &change_result,
+	 .help = "of the first items of `applies`, in the same order"},
 	{"prunes", RESULT_STRING | AS_LIST, .put = put_prunes, WHEN(is_planned), .help = "each as KIND NAME"},
 	{"", RESULT_KEYS, BEHIND(effects), .of = &effects_result},
 	{0},

@@ -78,7 +78,8 @@ static void put_plan(const void *row, struct result_out *out)
 
 #define S struct status_row
 static const struct result_key source_status_keys[] = {
-	{"state", RESULT_STRING, FROM(state), .values = "pending|synced|drifted|paused|unreachable|unsigned|rewritten|invalid|refused"},
+	{"state", RESULT_STRING, FROM(state),
+	 .values = "pending|synced|drifted|paused|unreachable|unsigned|rewritten|invalid|refused"},
 	{"commit", RESULT_STRING | OR_NULL, VIA(inventory, commit), .help = "the one that is applied"},
 	{"objects", RESULT_INTEGER, VIA(inventory, n)},
 	{"drifted", RESULT_INTEGER, FROM(stored.drifted), .help = "the objects that differ from that commit"},
@@ -87,7 +88,8 @@ static const struct result_key source_status_keys[] = {
 	{"head", RESULT_STRING | OR_NULL, VIA(source, head.id), .help = "the newest commit of the branch"},
 	{"checked", RESULT_TIME | OR_NULL, VIA(source, checked)},
 	{"syncing", RESULT_BOOLEAN, FROM(is_syncing), .help = "after `source.sync`, poll until it is false"},
-	{"plan", RESULT_OBJECT | OR_ABSENT, .put = put_plan, .of = &source_plan_result, .help = "from the last `source.sync` with `dry_run`"},
+	{"plan", RESULT_OBJECT | OR_ABSENT, .put = put_plan, .of = &source_plan_result,
+	 .help = "from the last `source.sync` with `dry_run`"},
 	{0},
 };
 #undef S

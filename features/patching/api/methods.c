@@ -67,7 +67,8 @@ static void put_vms(const void *row, struct result_out *out)
 		struct health_check check;
 
 		health_check_of(s->api->store, vm->spec.name, &check);
-		result_put_row(out, &(struct vm_row){vm->spec.name, patch_obstacle(s->api, vm), check.type != HEALTH_NONE});
+		result_put_row(out,
+			       &(struct vm_row){vm->spec.name, patch_obstacle(s->api, vm), check.type != HEALTH_NONE});
 	}
 }
 
@@ -92,7 +93,9 @@ static int start(struct api *api, const struct msgpack_object *params, struct pa
 	jobs_derive_id(params, request);
 	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
 	if (patch_is_running(&plan->status) && strcmp(request, plan->status.request) != 0)
-		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, PATCH_PLAN_KIND " '%s' is already running", name), "patch-plan.cancel", name, ": wait, or use kedge " PATCH_PLAN_KIND " cancel %s", name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, PATCH_PLAN_KIND " '%s' is already running", name),
+				   "patch-plan.cancel", name, ": wait, or use kedge " PATCH_PLAN_KIND " cancel %s",
+				   name);
 	if (patch_check_selection(api, &plan->spec, e) < 0)
 		return e->code;
 	c->result.len = 0;
@@ -292,8 +295,9 @@ static int method_patch(struct api *api, const struct msgpack_object *params, st
 }
 
 const struct method patch_methods[] = {
-	{"vm.patch", METHOD_DERIVED, VERB_OPERATE, "vm", params_patch, .is_strict = true, .change = method_patch, .result = &selection_result,
-	 .scope = SCOPE_FILTERED, .route = "POST /v1/patch", .summary = "Update the packages of guests"},
+	{"vm.patch", METHOD_DERIVED, VERB_OPERATE, "vm", params_patch, .is_strict = true, .change = method_patch,
+	 .result = &selection_result, .scope = SCOPE_FILTERED, .route = "POST /v1/patch",
+	 .summary = "Update the packages of guests"},
 	{"patch-plan.run", METHOD_DERIVED, VERB_OPERATE, PATCH_PLAN_KIND, params_run, .is_strict = true,
 	 .change = method_run, .result = &selection_result, .scope = SCOPE_NAMED, .summary = "Run the patch plan now"},
 	{"patch-plan.cancel", METHOD_DERIVED, VERB_OPERATE, PATCH_PLAN_KIND, params_name, .is_strict = true,

@@ -166,7 +166,8 @@ static void status(struct api *api, const char *name, struct pack *p)
 	const struct patch_status s = patch_status_of(api, name);
 	const struct patch_run *r = patch_find_run(api, name);
 	bool is_delayed = r && r->token == s.token && r->delay.code && (s.phase != PATCH_REBOOTING || r->is_held);
-	struct status_row row = {&s, state_of(&s), .next_run = s.phase == PATCH_HALTED || !has_usable_schedule(api, name) ? 0 : s.due};
+	struct status_row row = {&s, state_of(&s),
+				 .next_run = s.phase == PATCH_HALTED || !has_usable_schedule(api, name) ? 0 : s.due};
 
 	if (patch_is_running(&s))
 		patch_describe(&s, is_delayed ? r->delay.text : "", row.progress);

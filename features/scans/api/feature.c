@@ -165,16 +165,16 @@ static const struct kind_ops scan_ops = {.kind = &scan_kind,
 					 .limit = 1,
 					 .readiness = readiness,
 					 .status = scans_pack_status,
- .status_result = &scans_status_result};
+					 .status_result = &scans_status_result};
 static const struct kind_ops *const kinds[] = {&scan_ops, NULL};
 static const struct job_kind *const jobs[] = {&scan_job_kind, NULL};
 
 static const struct method methods[] = {
-	{"compliance.vulnerabilities", METHOD_READ, VERB_READ, "vm", .is_strict = true, .read = scans_list, .result = &scans_list_result,
-	 .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/vulnerabilities",
+	{"compliance.vulnerabilities", METHOD_READ, VERB_READ, "vm", .is_strict = true, .read = scans_list,
+	 .result = &scans_list_result, .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/vulnerabilities",
 	 .summary = "Read the results of the last scan"},
-	{"compliance.scan", METHOD_DERIVED, VERB_OPERATE, SCAN_KIND, .is_strict = true, .change = method_scan, .result = &job_id_result,
-	 .route = "POST /v1/compliance/scan", .summary = "Scan for vulnerabilities"},
+	{"compliance.scan", METHOD_DERIVED, VERB_OPERATE, SCAN_KIND, .is_strict = true, .change = method_scan,
+	 .result = &job_id_result, .route = "POST /v1/compliance/scan", .summary = "Scan for vulnerabilities"},
 	{0},
 };
 

@@ -203,7 +203,7 @@ static void put_findings(const void *row, struct result_out *out)
 }
 
 #define FIXABLE .help = "vulnerabilities that have a fix"
-#define S struct scan_record
+#define S       struct scan_record
 static const struct result_key findings_keys[] = {
 	{"high", RESULT_INTEGER, FROM(fixable[SEVERITY_HIGH]), COLUMN(4, "HIGH"), FIXABLE},
 	{"medium", RESULT_INTEGER, FROM(fixable[SEVERITY_MEDIUM]), COLUMN(5, "MEDIUM"), FIXABLE},
@@ -230,7 +230,8 @@ static const struct result_key system_keys[] = {
 	{"id", RESULT_UINT64, VIA(system, record.id), .help = "differs when a name is reused"},
 	{"skipped", RESULT_STRING | OR_NULL, VIA(system, obstacle), .help = "why the VM cannot be scanned"},
 	{"result", RESULT_STRING, FROM(verdict), .values = "clean|vulnerable|unknown", COLUMN(3, "RESULT")},
-	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(9, "NOTE", COLUMN_OWN), .help = "why the result is unknown; the counts and findings are then absent"},
+	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(9, "NOTE", COLUMN_OWN),
+	 .help = "why the result is unknown; the counts and findings are then absent"},
 	{"scanned", RESULT_TIME | OR_NULL, VIA(system, record.time)},
 	{"", RESULT_KEYS, VIA(system, record), WHEN(is_known), .of = &findings_result},
 	{0},
@@ -253,7 +254,8 @@ static void put_systems(const void *row, struct result_out *out)
 		const char *reason = why_unknown(r->view, s);
 
 		if (scope_shows(r->api, r->api->caller, s->kind, s->name))
-			result_put_row(out, &(struct system_row){s, verdict_names[verdict_of(r->view, s)], reason, !reason});
+			result_put_row(out,
+				       &(struct system_row){s, verdict_names[verdict_of(r->view, s)], reason, !reason});
 	}
 }
 

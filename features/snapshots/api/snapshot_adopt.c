@@ -79,8 +79,10 @@ int method_backup_adopt(struct api *api, const struct msgpack_object *params, st
 			       "the current snapshots of '%s' are available (kedge snapshot ls %s)", row.vm, row.vm);
 	clock_format(holders.former.since, since, sizeof since);
 	if (!unpack_bool(unpack_key(params, "accept_data_loss"), &accepts) || !accepts) {
-		(void)err_set(e, PROTO_E_INVALID, "the copy on %s lacks the snapshots of '%s' since %s", holders.former.name, row.vm, since);
-		return err_needs_consent(e, PROTO_E_INVALID, "accept_data_loss", "; if %s is lost for good, add --accept-data-loss", holders.of[0].name);
+		(void)err_set(e, PROTO_E_INVALID, "the copy on %s lacks the snapshots of '%s' since %s",
+			      holders.former.name, row.vm, since);
+		return err_needs_consent(e, PROTO_E_INVALID, "accept_data_loss",
+					 "; if %s is lost for good, add --accept-data-loss", holders.of[0].name);
 	}
 	effect_add(c->effects, EFFECT_ERASE, "vm", row.vm, "loses its snapshots since %s, and gets back those on %s",
 		   since, holders.former.name);

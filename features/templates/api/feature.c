@@ -32,7 +32,8 @@ static int check_condition(struct api *api, const struct store_vm *vm, struct er
 	case VM_IS_ISOLATED:
 	case VM_IS_ISOLATED_STANDBY:
 		(void)err_set_in(e, PROTO_E_CONFLICT, "vm", "VM '%s' is isolated, but its copies would not be", name);
-		return err_suggest(e, PROTO_E_CONFLICT, "vm.reconnect", name, "; run `kedge vm reconnect %s` first", name);
+		return err_suggest(e, PROTO_E_CONFLICT, "vm.reconnect", name, "; run `kedge vm reconnect %s` first",
+				   name);
 	case VM_IS_RESTORING:
 		return err_set_in(e, PROTO_E_CONFLICT, "vm",
 				  "VM '%s' is being restored; try again when that is complete (kedge job ls)", name);
@@ -42,7 +43,8 @@ static int check_condition(struct api *api, const struct store_vm *vm, struct er
 		break;
 	}
 	if (vm->owner || vm->spec.run)
-		return err_suggest(e, err_set_in(e, PROTO_E_CONFLICT, "vm", "VM '%s' is not stopped", name), "vm.stop", name, "; run `kedge vm stop %s --wait` first", name);
+		return err_suggest(e, err_set_in(e, PROTO_E_CONFLICT, "vm", "VM '%s' is not stopped", name), "vm.stop",
+				   name, "; run `kedge vm stop %s --wait` first", name);
 	return 0;
 }
 
@@ -85,8 +87,10 @@ static int read_disk(struct api *api, const struct msgpack_object *params, struc
 				  disks[i].name);
 	(void)unpack_bool(unpack_key(params, "decrypt"), &decrypts);
 	if (disks[i].encrypted && !decrypts) {
-		(void)err_set_in(e, PROTO_E_CONFLICT, "decrypt", "volume '%s' is encrypted, but images are not", disks[i].name);
-		return err_needs_consent(e, PROTO_E_CONFLICT, "decrypt", "; accept that with --decrypt, or use kedge vm clone");
+		(void)err_set_in(e, PROTO_E_CONFLICT, "decrypt", "volume '%s' is encrypted, but images are not",
+				 disks[i].name);
+		return err_needs_consent(e, PROTO_E_CONFLICT, "decrypt",
+					 "; accept that with --decrypt, or use kedge vm clone");
 	}
 	memcpy(ret->volume, disks[i].id, sizeof ret->volume);
 	ret->needs_uefi = i == 0 && disks[all - 1].disk == VM_FIRMWARE_DISK;
@@ -146,7 +150,8 @@ static const struct param params_capture[] = {
 
 static const struct method methods[] = {
 	{"image.capture", METHOD_DERIVED, VERB_WRITE, "image", params_capture, .is_strict = true,
-	 .scope = SCOPE_FILTERED, .change = capture, .result = &job_id_result, .summary = "Make an image from a disk of a stopped VM"},
+	 .scope = SCOPE_FILTERED, .change = capture, .result = &job_id_result,
+	 .summary = "Make an image from a disk of a stopped VM"},
 	{0},
 };
 

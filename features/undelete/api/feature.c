@@ -25,11 +25,13 @@ static const struct param params_erase[] = {
 
 static const struct method methods[] = {
 	{"vm.deleted", METHOD_READ, VERB_READ, "vm", params_deleted, .is_strict = true, .scope = SCOPE_FILTERED,
-	 .list = method_vm_deleted, .result = &deleted_list_result, .summary = "List the deleted VMs whose disks remain"},
+	 .list = method_vm_deleted, .result = &deleted_list_result,
+	 .summary = "List the deleted VMs whose disks remain"},
 	{"vm.undelete", METHOD_DERIVED, VERB_WRITE, "vm", params_undelete, .is_strict = true, .scope = SCOPE_FILTERED,
 	 .change = method_vm_undelete, .result = &undelete_result, .summary = "Bring back a deleted VM on its disks"},
 	{"vm.erase", METHOD_DERIVED, VERB_DELETE, "vm", params_erase, .is_strict = true, .scope = SCOPE_FILTERED,
-	 .change = method_vm_erase, .result = &effects_result, .summary = "Delete a VM, and erase its disks after a delay"},
+	 .change = method_vm_erase, .result = &effects_result,
+	 .summary = "Delete a VM, and erase its disks after a delay"},
 	{0},
 };
 

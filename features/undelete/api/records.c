@@ -104,8 +104,10 @@ static const struct result_key vm_keys[] = {
 	{"run", RESULT_BOOLEAN, VIA(vm, spec.run), .help = "undeleting it starts it"},
 	{"obstacle", RESULT_STRING | OR_NULL, FROM(obstacle.text), .help = "why it cannot be undeleted"},
 	{"erase_snapshots", RESULT_BOOLEAN, FROM(erases_snapshots)},
-	{"volumes", RESULT_OBJECT | AS_LIST, EACH(volumes, n_volumes), .of = &volume_result, COLUMN(6, "VOLUMES", COLUMN_OWN)},
-	{"erase_at", RESULT_TIME | OR_NULL, FROM(erase_at), COLUMN(5, "ERASE AT", COLUMN_OWN), .help = "the first time at which any of its data is erased"},
+	{"volumes", RESULT_OBJECT | AS_LIST, EACH(volumes, n_volumes), .of = &volume_result,
+	 COLUMN(6, "VOLUMES", COLUMN_OWN)},
+	{"erase_at", RESULT_TIME | OR_NULL, FROM(erase_at), COLUMN(5, "ERASE AT", COLUMN_OWN),
+	 .help = "the first time at which any of its data is erased"},
 	{0},
 };
 #undef S

@@ -28,7 +28,8 @@ static void add_own_cell(struct table *t, const char *key, const struct msgpack_
 
 static int list(const struct args *args, struct err *e)
 {
-	static const struct result_view view = {"vms", "DeletedVm", "No deleted VMs.", add_own_cell, .has_projects = true};
+	static const struct result_view view = {"vms", "DeletedVm", "No deleted VMs.", add_own_cell,
+						.has_projects = true};
 	struct rpc_answer answer = {0};
 	int rc = ask_call(args, ASK_READ, "vm.deleted", NULL, &answer, e);
 

@@ -29,7 +29,8 @@ struct member_row {
 #define S struct member_row
 static const struct result_key member_keys[] = {
 	{"name", RESULT_STRING, FROM(name), COLUMN(1, "MEMBER")},
-	{"state", RESULT_STRING, FROM(state), .values = "starting|ready|unready|failed|draining|deleting|unknown", COLUMN(2, "STATE")},
+	{"state", RESULT_STRING, FROM(state), .values = "starting|ready|unready|failed|draining|deleting|unknown",
+	 COLUMN(2, "STATE")},
 	{"node", RESULT_STRING | OR_NULL, FROM(node.name), COLUMN(3, "NODE")},
 	{"updated", RESULT_BOOLEAN, FROM(is_updated), COLUMN(4, "TEMPLATE", COLUMN_OWN)},
 	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(5, "REASON")},
@@ -73,7 +74,8 @@ static void put_members(const void *row, struct result_out *out)
 
 #define S struct set_row
 static const struct result_key status_keys[] = {
-	{"state", RESULT_STRING, FROM(state), .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|standby"},
+	{"state", RESULT_STRING, FROM(state),
+	 .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|standby"},
 	{"desired", RESULT_INTEGER, FROM(status.desired)},
 	{"ready", RESULT_INTEGER, FROM(status.ready)},
 	{"updated", RESULT_INTEGER, FROM(status.updated)},
@@ -84,7 +86,8 @@ static const struct result_key status_keys[] = {
 	{"next_period", RESULT_TIME | OR_NULL, FROM(next_period)},
 	{"kernel_digest", RESULT_STRING | OR_NULL, FROM(private.kernel)},
 	{"initrd_digest", RESULT_STRING | OR_NULL, FROM(private.initrd)},
-	{"forecast_percent", RESULT_INTEGER | OR_UNKNOWN, FROM(forecast_percent), .help = "the load, in percent of one member"},
+	{"forecast_percent", RESULT_INTEGER | OR_UNKNOWN, FROM(forecast_percent),
+	 .help = "the load, in percent of one member"},
 	{"members", RESULT_OBJECT | AS_LIST, .put = put_members, .of = &member_result},
 	{0},
 };
