@@ -31,6 +31,36 @@ export type AvailabilityReport = {
   target: number; rows: MonthlyAvailability[]; outdated?: boolean;
 };
 
+export type Backup = {
+  vm: string; project: string | null; vm_exists: boolean; target: string; repository: string; scheduled: boolean;
+  overdue: boolean; next_run: string | null; next_drill: string | null; points: number; newest: string | null;
+  stored_bytes: number; failures: number; error: string | null; problem: string | null; damage: string | null;
+  hold: string | null; verified: string | null; sampled: string | null; verified_since?: string | null;
+  pruned: string | null; prune_failures: number; prune_error: string | null; earlier_retention?: string | null;
+  drill: Drill | null; skipped_disks?: string[];
+};
+
+export type BackupApplied = {
+  index: number;
+};
+
+export type BackupKey = {
+  target: string; key: string;
+};
+
+export type BackupList = {
+  backups: Backup[]; uncovered?: Uncovered[]; outdated?: boolean;
+};
+
+export type BackupRelease = {
+  released: number;
+};
+
+export type BackupTargetStatus = {
+  key_saved: boolean; problem: string | null; measured?: string; total_bytes?: number; free_bytes?: number;
+  recycle_bin?: string | null; limit_in_hours?: number;
+};
+
 export type BalanceMove = {
   vm: string; from: string; to: string; reason: string; command: string; text: string; replica_from: string | null;
   replica_to: string | null;
@@ -96,6 +126,19 @@ export type ComplianceSummary = {
   policies: number; violations: number; exempted: number; outdated?: boolean;
 };
 
+export type DeletedVm = {
+  name: string; uuid: string; project: string; deleted: string | null; deleted_by: string; run: boolean;
+  obstacle: string | null; erase_snapshots: boolean; volumes: DeletedVolume[]; erase_at: string | null;
+};
+
+export type DeletedVmList = {
+  available: boolean; vms: DeletedVm[]; omitted: number; outdated?: boolean;
+};
+
+export type DeletedVolume = {
+  name: string; size: number; erase: boolean;
+};
+
 export type DiskChange = {
   pool: string; disk: string; state: 'running' | 'done' | 'failed'; error: string | null; outdated?: boolean;
 };
@@ -116,6 +159,10 @@ export type DocumentList = {
   documents: Document[]; next: string | null; outdated?: boolean;
 };
 
+export type Drill = {
+  passed: string; restore_ms: number; boot_ms: number; goal_ms: number;
+};
+
 export type DroppedPacket = {
   nic: number; network: string; age_seconds: number; direction: string; protocol: string | null; source: string;
   destination: string | null; port: number | null;
@@ -128,7 +175,8 @@ export type DroppedPacketList = {
 };
 
 export type DryRun = {
-  dry_run: boolean; effects?: Effect[]; effects_omitted?: number; warnings?: string[]; manual?: string[];
+  dry_run: boolean; retention?: string; effects?: Effect[]; effects_omitted?: number; warnings?: string[];
+  manual?: string[];
 };
 
 export type Effect = {
@@ -325,6 +373,11 @@ export type Interruption = {
   ended_by: 'running' | 'network' | 'check' | 'superseded' | null; duration_ms: number;
 };
 
+export type IsolationDetails = {
+  name: string; isolated: boolean; in_effect: boolean; since: string | null; by: string | null;
+  snapshot: string | null; job: string | null; awaits_restore: boolean; has_passthrough: boolean; outdated?: boolean;
+};
+
 export type Job = {
   id: string; kind: string; object: string; project: string | null; summary: string;
   state: 'pending' | 'running' | 'succeeded' | 'failed' | 'cancelled'; node: string | null; attempt: number;
@@ -477,6 +530,52 @@ export type ObjectHealth = {
   kind: string; name: string; revision: number; health: Health;
 };
 
+export type PatchPlanStatus = {
+  state: 'idle' | 'running' | 'done' | 'incomplete' | 'failed' | 'halted'; progress: string | null;
+  started: string | null; next_run: string | null; patched: number; up_to_date: number; skipped: number;
+  incomplete: number; failed: number; remaining: string | null; error: string | null;
+};
+
+export type PatchRun = {
+  plan: string; reboot: string; rollback: boolean; vms: PatchedVm[];
+};
+
+export type PatchedVm = {
+  name: string; skipped: string | null; has_check: boolean;
+};
+
+export type Point = {
+  id: string; time: string; reflink: boolean; snapshot: string | null; frozen: boolean; freeze_failed: boolean;
+  bytes: number; added_bytes: number; lost_bytes: number; skipped_disks?: string[]; renamed?: boolean;
+  vm_exists: boolean; vm: string; uuid: string; target: string; cluster: string; repository: string;
+  holders?: PointHolder[];
+};
+
+export type PointFile = {
+  name: string; type: 'directory' | 'file' | 'link' | 'other'; filesystem?: string; bytes?: number; mode?: number;
+  uid?: number; gid?: number; modified?: string | null;
+};
+
+export type PointFileChunk = {
+  pending: boolean; bytes?: number; data?: string; next?: number; outdated?: boolean;
+};
+
+export type PointFileList = {
+  pending: boolean; entries?: PointFile[]; next?: number; outdated?: boolean;
+};
+
+export type PointHolder = {
+  node: string; available: boolean;
+};
+
+export type PointJobId = {
+  id?: string;
+};
+
+export type PointList = {
+  points: Point[]; repositories: Repository[]; omitted: number; warnings: string[]; outdated?: boolean;
+};
+
 export type PolicyFix = {
   object: FixPrecondition; note: string | null; document?: Doc;
 };
@@ -518,6 +617,16 @@ export type ReachStep = {
   step: string; result: 'passed' | 'unverified' | 'failed'; text: string;
 };
 
+export type RebuildObject = {
+  kind: string; name: string; action: 'restore' | 'keep' | 'withhold' | 'lost' | 'blocked'; time: string | null;
+  reason: string | null;
+};
+
+export type RebuildPlan = {
+  cluster: string; target: string; repository: string; point: string; time: string | null; not_included: string;
+  objects: RebuildObject[]; omitted: number; outdated?: boolean;
+};
+
 export type ReducedVolume = {
   name: string; replicas_wanted: number; replicas_left: number;
 };
@@ -541,6 +650,14 @@ export type RehearsalRound = {
   round: number; outdated?: boolean;
 };
 
+export type RenameApplied = {
+  index: number;
+};
+
+export type Repository = {
+  vm: string; uuid: string; target: string; cluster: string; repository: string; description?: string;
+};
+
 export type Resource = {
   kind: string; name: string; project: string; uid: number | null; revision: number | null; owner: Reference | null;
   used_by: Reference[]; spec: Doc; status: Doc; health: Health; outdated?: boolean;
@@ -557,6 +674,16 @@ export type ResourceList = {
 
 export type RestartedVm = {
   vm: string; reason: string;
+};
+
+export type ScanReport = {
+  enabled: boolean; scanned: string | null; systems: ScannedSystem[]; outdated?: boolean;
+};
+
+export type ScannedSystem = {
+  kind: string; name: string; id: number; skipped: string | null; result: 'clean' | 'vulnerable' | 'unknown';
+  reason: string | null; scanned: string | null; high?: number; medium?: number; unrated?: number; low?: number;
+  unfixed?: number; unfixed_high?: number; findings?: string[];
 };
 
 export type SelftestFinding = {
@@ -576,6 +703,30 @@ export type SiteVersions = {
   nodes: NodeVersions[]; witness?: WitnessVersion; outdated?: boolean;
 };
 
+export type SnapshotAdoption = {
+  node: string; time: string;
+};
+
+export type SourceChange = {
+  kind: string; name: string; action: 'create' | 'update'; fields: SourceChangedField[];
+};
+
+export type SourceChangedField = {
+  field: string; counts: 'at once' | 'next start' | 'never';
+};
+
+export type SourcePlan = {
+  error: string | null; commit?: string; applies?: string[]; changes?: SourceChange[]; prunes?: string[];
+  effects?: Effect[]; effects_omitted?: number;
+};
+
+export type SourceStatus = {
+ 
+  state: 'pending' | 'synced' | 'drifted' | 'paused' | 'unreachable' | 'unsigned' | 'rewritten' | 'invalid' | 'refused';
+  commit: string | null; objects: number; drifted: number; drift: string[]; error: string | null; head: string | null;
+  checked: string | null; syncing: boolean; plan?: SourcePlan;
+};
+
 export type StrandedVolume = {
   name: string; vm: string | null; forced: boolean; node: string | null;
   replica: 'unchanged' | 'outdated' | 'half-resynced' | 'incomplete' | 'none'; outdated_since: string | null;
@@ -584,6 +735,15 @@ export type StrandedVolume = {
 
 export type TakenVolume = {
   disk: string; firmware?: boolean; volume: string; used: string | null; created: string | null; age_sec: number;
+};
+
+export type TargetTest = {
+  nodes: TargetTestNode[]; total_bytes?: number; free_bytes?: number; recycle_bin: string | null; warnings: string[];
+  outdated?: boolean;
+};
+
+export type TargetTestNode = {
+  node: string; tested: boolean;
 };
 
 export type Task = {
@@ -602,6 +762,10 @@ export type Trend = {
   weekly: boolean; trend_per_day: number | null; expected: (number | null)[]; limit_in_hours: number | null;
   high: (number | null)[]; limit_earliest_in_hours: number | null; low: (number | null)[]; error: number | null;
   baseline_error: number | null; within_range: number | null;
+};
+
+export type Uncovered = {
+  kind: string; name: string;
 };
 
 export type UnusedFiles = {
@@ -645,8 +809,24 @@ export type VmLoad = {
   dropped_outbound?: number;
 };
 
+export type VmSetMember = {
+  name: string; state: 'starting' | 'ready' | 'unready' | 'failed' | 'draining' | 'deleting' | 'unknown';
+  node: string | null; updated: boolean; reason: string | null; awaits_drain?: boolean;
+};
+
+export type VmSetStatus = {
+  state: 'pending' | 'ready' | 'scaling' | 'updating' | 'degraded' | 'limited' | 'halted' | 'paused' | 'standby';
+  desired: number; ready: number; updated: number; scaled: string | null; error: string | null; limit: string | null;
+  delay: string | null; next_period: string | null; kernel_digest: string | null; initrd_digest: string | null;
+  forecast_percent: number | null; members: VmSetMember[];
+};
+
 export type VmStarted = {
   warning?: string;
+};
+
+export type VmUndeleted = {
+  name: string; uuid: string; effects?: Effect[]; effects_omitted?: number;
 };
 
 export type VolumeLoad = {
@@ -654,9 +834,17 @@ export type VolumeLoad = {
   iops: number | null; disk_latency: number | null; waits_for: string | null;
 };
 
+export type VolumeSetAside = {
+  to: string;
+};
+
 export type VpnStatus = {
   state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
   up: number; down: number; public_key: string | null; tunnels: ServiceTarget[];
+};
+
+export type VulnerabilityScanStatus = {
+  scanned: string | null; clean: number; vulnerable: number; unknown: number;
 };
 
 export type WakeOnLan = {
@@ -679,32 +867,28 @@ export interface Results {
   'access.list': Record<string, never>; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
   'alert.unsilence': Record<string, never>; 'api.describe': Record<string, never>; 'apply': Changes;
   'audit.list': Record<string, never>; 'audit.verify': Record<string, never>;
-  'availability.report': AvailabilityReport; 'backup-target.test': Record<string, never>;
-  'backup.adopt': Record<string, never>; 'backup.clone': Record<string, never>;
-  'backup.destroy': Record<string, never>; 'backup.drill': Record<string, never>;
-  'backup.export': Record<string, never>; 'backup.export_key': Record<string, never>;
-  'backup.fetch': Record<string, never>; 'backup.files': Record<string, never>;
-  'backup.forget': Record<string, never>; 'backup.list': Record<string, never>;
-  'backup.points': Record<string, never>; 'backup.prune': Record<string, never>;
-  'backup.release': Record<string, never>; 'backup.restore': Record<string, never>;
-  'backup.rollback': Record<string, never>; 'backup.run': Record<string, never>;
-  'backup.verify': Record<string, never>; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
+  'availability.report': AvailabilityReport; 'backup-target.test': TargetTest; 'backup.adopt': SnapshotAdoption;
+  'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId; 'backup.export': JobId;
+  'backup.export_key': BackupKey; 'backup.fetch': PointFileChunk; 'backup.files': PointFileList;
+  'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList; 'backup.prune': JobId;
+  'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId; 'backup.run': JobId;
+  'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
   'capacity.forecast': CapacityForecast; 'capacity.show': Record<string, never>;
   'capacity.simulate': Record<string, never>; 'cert.list': Record<string, never>; 'cert.pin': Record<string, never>;
   'cert.record': Record<string, never>; 'cert.revoke': Record<string, never>; 'cert.rotate_ca': Record<string, never>;
   'compliance.assess': Assessment; 'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList;
-  'compliance.scan': Record<string, never>; 'compliance.summary': ComplianceSummary;
-  'compliance.vulnerabilities': Record<string, never>; 'delete': Record<string, never>;
-  'directory-user.reset': Record<string, never>; 'directory-user.unlock': Record<string, never>;
-  'disk.close': Record<string, never>; 'disk.io': Record<string, never>; 'disk.open': Record<string, never>;
-  'disk.status': Record<string, never>; 'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun;
-  'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun;
-  'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun;
-  'dry_run.backup.forget': DryRun; 'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun;
-  'dry_run.backup.restore': DryRun; 'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun;
-  'dry_run.backup.verify': DryRun; 'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun;
-  'dry_run.cert.revoke': DryRun; 'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun;
-  'dry_run.delete': DryRun; 'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
+  'compliance.scan': JobId; 'compliance.summary': ComplianceSummary; 'compliance.vulnerabilities': ScanReport;
+  'delete': Record<string, never>; 'directory-user.reset': Record<string, never>;
+  'directory-user.unlock': Record<string, never>; 'disk.close': Record<string, never>;
+  'disk.io': Record<string, never>; 'disk.open': Record<string, never>; 'disk.status': Record<string, never>;
+  'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun; 'dry_run.backup.adopt': DryRun;
+  'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun;
+  'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun;
+  'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun;
+  'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun;
+  'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun;
+  'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun;
+  'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
   'dry_run.encryption.rewrap': DryRun; 'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun;
   'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun;
   'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun;
@@ -732,57 +916,54 @@ export interface Results {
   'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
   'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
   'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
-  'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList;
-  'image.capture': Record<string, never>; 'image.catalog': Record<string, never>;
-  'image.convert': Record<string, never>; 'image.download': JobId; 'image.have': Record<string, never>;
-  'image.install': Record<string, never>; 'image.list': Record<string, never>; 'image.rm': Record<string, never>;
-  'incident.annotate': Record<string, never>; 'incident.list': IncidentList; 'incident.show': IncidentReport;
-  'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': Record<string, never>;
-  'login.end': Record<string, never>; 'login.list': Record<string, never>; 'login.revoke': Record<string, never>;
-  'metrics': MetricsText; 'metrics.history': MetricsHistory; 'metrics.top': MetricsTop;
-  'network.list': Record<string, never>; 'node.abandon': Abandonment; 'node.address': Record<string, never>;
-  'node.block_devices': BlockDeviceList; 'node.check_updates': Record<string, never>;
-  'node.clear_disk_errors': ClearedDiskErrors; 'node.create_pool': DiskChange; 'node.devices': Record<string, never>;
-  'node.discard_kept': KeptReplicaList; 'node.disks': NodeDisks; 'node.drain': NodeDrain;
-  'node.evacuate': Record<string, never>; 'node.fence_ack': Record<string, never>; 'node.hardware': NodeHardware;
-  'node.last_selftest': SelftestReport; 'node.list': Record<string, never>; 'node.logs': NodeLog;
-  'node.mount_pool': DiskChange; 'node.packages': NodePackages; 'node.power': NodePower;
-  'node.reboot': Record<string, never>; 'node.removal': NodeRemoval; 'node.remove': Record<string, never>;
-  'node.selftest': NodeCheckList; 'node.set_aside': Record<string, never>; 'node.show': Record<string, never>;
-  'node.shutdown': Record<string, never>; 'node.sleep': NodePower; 'node.start_selftest': SelftestReport;
-  'node.take_back': Record<string, never>; 'node.undrain': NodeDrain; 'node.wake': NodePower;
-  'notification.test': NotificationTest; 'patch-plan.cancel': Record<string, never>;
-  'patch-plan.run': Record<string, never>; 'pool.import': PoolImport; 'pool.list': PoolList; 'pool.show': PoolList;
-  'project.list': Record<string, never>; 'recovery.plan': Record<string, never>;
-  'recovery.run': Record<string, never>; 'recovery.skip': Record<string, never>; 'rehearsal.list': RehearsalList;
-  'rehearsal.start': RehearsalRound; 'resource.apply': Changes; 'resource.get': Resource;
-  'resource.health': HealthList; 'resource.impact': Impact; 'resource.list': ResourceList;
-  'site.cancel_reboot': Record<string, never>; 'site.end_test': Record<string, never>;
+  'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList; 'image.capture': JobId;
+  'image.catalog': Record<string, never>; 'image.convert': Record<string, never>; 'image.download': JobId;
+  'image.have': Record<string, never>; 'image.install': Record<string, never>; 'image.list': Record<string, never>;
+  'image.rm': Record<string, never>; 'incident.annotate': Record<string, never>; 'incident.list': IncidentList;
+  'incident.show': IncidentReport; 'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails;
+  'key-provider.test': Record<string, never>; 'login.end': Record<string, never>; 'login.list': Record<string, never>;
+  'login.revoke': Record<string, never>; 'metrics': MetricsText; 'metrics.history': MetricsHistory;
+  'metrics.top': MetricsTop; 'network.list': Record<string, never>; 'node.abandon': Abandonment;
+  'node.address': Record<string, never>; 'node.block_devices': BlockDeviceList;
+  'node.check_updates': Record<string, never>; 'node.clear_disk_errors': ClearedDiskErrors;
+  'node.create_pool': DiskChange; 'node.devices': Record<string, never>; 'node.discard_kept': KeptReplicaList;
+  'node.disks': NodeDisks; 'node.drain': NodeDrain; 'node.evacuate': Record<string, never>;
+  'node.fence_ack': Record<string, never>; 'node.hardware': NodeHardware; 'node.last_selftest': SelftestReport;
+  'node.list': Record<string, never>; 'node.logs': NodeLog; 'node.mount_pool': DiskChange;
+  'node.packages': NodePackages; 'node.power': NodePower; 'node.reboot': Record<string, never>;
+  'node.removal': NodeRemoval; 'node.remove': Record<string, never>; 'node.selftest': NodeCheckList;
+  'node.set_aside': Record<string, never>; 'node.show': Record<string, never>; 'node.shutdown': Record<string, never>;
+  'node.sleep': NodePower; 'node.start_selftest': SelftestReport; 'node.take_back': Record<string, never>;
+  'node.undrain': NodeDrain; 'node.wake': NodePower; 'notification.test': NotificationTest;
+  'patch-plan.cancel': Record<string, never>; 'patch-plan.run': PatchRun; 'pool.import': PoolImport;
+  'pool.list': PoolList; 'pool.show': PoolList; 'project.list': Record<string, never>;
+  'recovery.plan': Record<string, never>; 'recovery.run': Record<string, never>;
+  'recovery.skip': Record<string, never>; 'rehearsal.list': RehearsalList; 'rehearsal.start': RehearsalRound;
+  'resource.apply': Changes; 'resource.get': Resource; 'resource.health': HealthList; 'resource.impact': Impact;
+  'resource.list': ResourceList; 'site.cancel_reboot': Record<string, never>; 'site.end_test': Record<string, never>;
   'site.failover': Record<string, never>; 'site.handover': Record<string, never>;
-  'site.reboot': Record<string, never>; 'site.rebuild': Record<string, never>;
-  'site.rebuild_plan': Record<string, never>; 'site.resume': Record<string, never>;
-  'site.show': Record<string, never>; 'site.shutdown': Record<string, never>; 'site.sync': Record<string, never>;
-  'site.test': Record<string, never>; 'site.versions': SiteVersions; 'site.vms': Record<string, never>;
-  'source.sync': Record<string, never>; 'stack.list': Record<string, never>; 'status': Record<string, never>;
-  'task.list': TaskList; 'timing.set': Record<string, never>; 'timing.show': Record<string, never>;
-  'token.create': Record<string, never>; 'token.seed': Record<string, never>; 'usage.report': UsageReport;
-  'user.activity': Record<string, never>; 'user.change_password': Record<string, never>;
+  'site.reboot': Record<string, never>; 'site.rebuild': JobId; 'site.rebuild_plan': RebuildPlan;
+  'site.resume': Record<string, never>; 'site.show': Record<string, never>; 'site.shutdown': Record<string, never>;
+  'site.sync': Record<string, never>; 'site.test': Record<string, never>; 'site.versions': SiteVersions;
+  'site.vms': Record<string, never>; 'source.sync': Record<string, never>; 'stack.list': Record<string, never>;
+  'status': Record<string, never>; 'task.list': TaskList; 'timing.set': Record<string, never>;
+  'timing.show': Record<string, never>; 'token.create': Record<string, never>; 'token.seed': Record<string, never>;
+  'usage.report': UsageReport; 'user.activity': Record<string, never>; 'user.change_password': Record<string, never>;
   'user.enrol_totp': Record<string, never>; 'user.new_totp': Record<string, never>;
   'user.password': Record<string, never>; 'user.remove_totp': Record<string, never>;
   'user.reset_totp': Record<string, never>; 'user.set_totp': Record<string, never>;
   'user.token': Record<string, never>; 'user.unlock': Record<string, never>; 'vm-set.drained': Record<string, never>;
   'vm.agent': Record<string, never>; 'vm.cancel_move': Record<string, never>; 'vm.console': Record<string, never>;
-  'vm.deleted': Record<string, never>; 'vm.drops': DroppedPacketList; 'vm.encrypt': Record<string, never>;
-  'vm.erase': Record<string, never>; 'vm.explain': Record<string, never>; 'vm.files': Record<string, never>;
-  'vm.inside': VmInside; 'vm.isolate': Record<string, never>; 'vm.isolation': Record<string, never>;
-  'vm.kill': Record<string, never>; 'vm.list': Record<string, never>; 'vm.move': Record<string, never>;
-  'vm.patch': Record<string, never>; 'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>;
-  'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>;
-  'vm.screen': Record<string, never>; 'vm.show': Record<string, never>; 'vm.start': VmStarted;
-  'vm.stop': Record<string, never>; 'vm.undelete': Record<string, never>; 'volume.attach': Record<string, never>;
-  'volume.detach': Record<string, never>; 'volume.encrypt': Record<string, never>;
-  'volume.export': Record<string, never>; 'volume.force': Record<string, never>; 'volume.list': Record<string, never>;
-  'volume.set_aside': Record<string, never>; 'volume.show': Record<string, never>;
-  'volume.unexport': Record<string, never>; 'volume.unlock': Record<string, never>;
-  'volume.verify': Record<string, never>; 'web.show': NodeWebServer;
+  'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList; 'vm.encrypt': Record<string, never>; 'vm.erase': Impact;
+  'vm.explain': Record<string, never>; 'vm.files': Record<string, never>; 'vm.inside': VmInside;
+  'vm.isolate': Record<string, never>; 'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>;
+  'vm.list': Record<string, never>; 'vm.move': Record<string, never>; 'vm.patch': PatchRun;
+  'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>; 'vm.rename': Record<string, never>;
+  'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>; 'vm.screen': Record<string, never>;
+  'vm.show': Record<string, never>; 'vm.start': VmStarted; 'vm.stop': Record<string, never>;
+  'vm.undelete': VmUndeleted; 'volume.attach': Record<string, never>; 'volume.detach': Record<string, never>;
+  'volume.encrypt': Record<string, never>; 'volume.export': Record<string, never>;
+  'volume.force': Record<string, never>; 'volume.list': Record<string, never>; 'volume.set_aside': VolumeSetAside;
+  'volume.show': Record<string, never>; 'volume.unexport': Record<string, never>;
+  'volume.unlock': Record<string, never>; 'volume.verify': Record<string, never>; 'web.show': NodeWebServer;
 }
