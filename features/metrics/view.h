@@ -151,7 +151,7 @@ extern const struct series vm_wait_series[];
 double series_round(double value);
 /* In the table of a result: the type of such a value, and of a list of them. */
 #define SERIES_VALUE  RESULT_NUMBER | OR_UNKNOWN, .rounded_by = series_round
-#define SERIES_VALUES AS_LIST | SERIES_VALUE
+#define SERIES_VALUES RESULT_NUMBER | OR_UNKNOWN | AS_LIST, .rounded_by = series_round
 /* [worker] Add the current value of every series to @t. */
 void view_add_points(const struct view *v, struct history_table *t);
 /* [worker] Pack the result of metrics.top, with the lists in @lists. */
