@@ -20,10 +20,14 @@ import stand_ins
 import web
 
 RPC_READS = {"vm.list": {}, "vm.show": {"name": "web"}, "volume.list": {}, "volume.show": {"name": "spare"},
+             "vm.inside": {"name": "web"}, "vm.drops": {"name": "web"},
              "network.list": {}, "backup.list": {}, "backup.points": {"name": "web"},
              "resource.get": {"kind": "vm", "name": "web"}, "resource.list": {"kind": "vm"},
              "resource.impact": {"kind": "vm", "name": "web"},
              "resource.health": {"objects": [{"kind": "vm", "name": name} for name in ("web", "missing")]}}
+# They need a parameter, a running VM or kedge-host.
+SKIPPED_PATHS = {"/v1/compliance/results", "/v1/vms/{name}/inside", "/v1/vms/{name}/drops",
+                 "/v1/nodes/{name}/block_devices", "/v1/nodes/{name}/last_selftest"}
 CLIENT_GENERATOR = harness.ROOT + "/build/servers/openapi-python-client"
 
 
@@ -31,7 +35,7 @@ def read_all(document, client, names):
     """Yields (verb, path template, response) for the described reads that @client may make."""
     for template, verbs in document.openapi["paths"].items():
         name = "get" in verbs and document.resolve(document.result("GET", template))[0]
-        if name and (name in document.results or document.is_kind(name)):
+        if name and template not in SKIPPED_PATHS and (name in document.results or document.is_kind(name)):
             for each in names.get(template.split("/")[2], []) if "{name}" in template else [""]:
                 yield "GET", template, client.request("GET", template.replace("{name}", each))
     for method, params in RPC_READS.items():
