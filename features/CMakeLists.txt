@@ -21,6 +21,7 @@ set(KEDGE_FEATURES
   policy
   scans
   load_balancers
+  guest_filter
   reach
   patching
   containers

@@ -21,6 +21,7 @@ struct reach_nic {
 	char gateway[LAN_ADDRESS_BYTES_MAX], dns[LAN_ADDRESS_BYTES_MAX];
 	char problem[REASON_BYTES_MAX]; /* of the network on this node */
 	bool is_lan;
+	bool uses_nat;      /* what leaves @subnet gets the node's address */
 	bool is_behind_nat; /* no connection from outside @subnet arrives */
 	bool has_peer;      /* the peer is in the same network */
 	struct lan_limits limits;

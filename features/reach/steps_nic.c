@@ -5,6 +5,7 @@
 #include "net/lan/drops.h"
 #include "net/lan/filter.h"
 #include "net/lan/links.h"
+#include "net/lan/filter_trusted.h"
 
 #include <netinet/in.h>
 #include <stdio.h>
@@ -229,6 +230,34 @@ static bool peer_rules_apply(const struct walk *w, const struct lan_flow *flow)
 	return applies;
 }
 
+/* Note a failure if the node keeps the outbound @flow from a service that trusts its address. */
+static bool passes_node(struct walk *w, const struct lan_flow *flow)
+{
+	const struct lan_limits *limits = &w->nic->limits;
+	char host[LAN_ADDRESS_BYTES_MAX];
+	enum trusted_type type;
+
+	w->wire.pass = lan_limits_pass(limits, flow);
+	if (flow->in || !w->nic->uses_nat || lan_ip_within(&flow->peer, w->nic->subnet) ||
+	    !filter_trusted_blocks(flow, w->wire.pass, &type))
+		return true;
+	(void)lan_ip_format(&flow->peer, host);
+	if (type == TRUSTED_HOST && flow->protocol != IPPROTO_TCP)
+		return walk_note(w, "rule", REACH_FAILED,
+				 "%s is %s, and no rule opens UDP to it from a managed network", host,
+				 filter_trusted_name(type));
+	if (type != TRUSTED_API && limits->options.rule_pass == PASS_API)
+		return walk_note(w, "rule", REACH_FAILED,
+				 "that is %s, and a rule opens it only in a project that may use the network lan",
+				 filter_trusted_name(type));
+	return walk_note(
+		w, "rule", REACH_FAILED,
+		"that is %s, where the guest would have its node's address; allow it with kedge vm firewall add "
+		"%s to=%s ports=%u%s%s",
+		filter_trusted_name(type), w->q->vm, host, flow->port, flow->protocol == IPPROTO_UDP ? "/udp" : "",
+		lan_rules_restrict(limits->rules, limits->n, false) ? "" : ", and the rest with to=any");
+}
+
 bool step_rules(struct walk *w)
 {
 	const struct reach_question *q = w->q;
@@ -236,7 +265,7 @@ bool step_rules(struct walk *w)
 			      other = {!q->in, w->own, q->protocol, q->port};
 
 	w->may_use_other_nic = false;
-	if (!note_rules(w, "rule", false, &own, ""))
+	if ((judge(&w->nic->limits, &own).passes && !passes_node(w, &own)) || !note_rules(w, "rule", false, &own, ""))
 		return false;
 	if (q->peer.is_stopped || q->peer.is_isolated)
 		return walk_note(w, "host", REACH_FAILED, "VM %s is %s", q->peer.name,

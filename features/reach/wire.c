@@ -10,6 +10,7 @@
 #include "net/lan/bridge.h"
 #include "net/lan/filter.h"
 #include "net/lan/links.h"
+#include "net/lan/filter_trusted.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -111,12 +112,12 @@ static bool await_carrier(const char *device)
 }
 
 /* The twin exists only as long as its file descriptor, so a crash leaves nothing behind. */
-static int open_twin(const struct wire *w)
+static int open_twin(struct wire *w)
 {
-	char name[IFNAMSIZ], mac[18];
+	char *name = w->twin_name, mac[18];
 	int fd;
 
-	(void)snprintf(name, sizeof name, "kr%08x", (uint32_t)random_u64());
+	(void)snprintf(name, sizeof w->twin_name, "kr%08x", (uint32_t)random_u64());
 	fd = bridge_tap(name, w->bridge, bridge_tap_vlan(w->device), ether_ntoa_r(&probe_mac, mac), "kedge vm reach",
 			false, NULL);
 	if (fd == 0)
@@ -143,6 +144,8 @@ bool wire_send_as_guest(struct wire *w, struct lan_frame frame)
 		filter_expect_udp(w->device, &frame.to, frame.to_port, frame.from_port);
 	if (w->twin < 0)
 		w->twin = open_twin(w);
+	if (w->twin >= 0 && w->pass && filter_trusted_mark(w->twin_name, w->pass, NULL) < 0)
+		return false;
 	return w->twin >= 0 && write(w->twin, bytes, TAP_HEADER + frame_build(&frame, bytes + TAP_HEADER)) > 0;
 }
 

@@ -4,13 +4,16 @@
 #define KEDGE_REACH_WIRE_H
 
 #include "net/lan/frame.h"
+#include "net/lan/policy.h"
 
 #include <net/if.h>
 
 struct wire {
 	struct ether_addr mac; /* the guest's */
 	uint16_t port;         /* only TCP and UDP with this port are observed */
+	enum lan_pass pass;    /* of what is sent in the guest's name */
 	/* private */
+	char twin_name[IFNAMSIZ];
 	char device[IFNAMSIZ], bridge[IFNAMSIZ];
 	int fd, twin;
 	uint8_t received[LAN_FRAME_BYTES];

@@ -140,8 +140,9 @@ static void read_set(void *reading, const char *output)
 	json_decref(root);
 }
 
-void drops_read(const char *table, struct buf *ret)
+void drops_read(const char *family, const char *table, struct buf *ret)
 {
 	for (const struct set *set = sets; set < sets + ARRAY_LEN(sets); set++)
-		(void)tables_run_on_set(table, "list set", set->name, "", read_set, &(struct reading){set, ret});
+		(void)tables_run_on_set(family, table, "list set", set->name, "", read_set,
+					&(struct reading){set, ret});
 }

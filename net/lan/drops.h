@@ -20,6 +20,7 @@ enum drop_reason {
 	DROP_ADDRESS, /* the sender is not the NIC's address */
 	DROP_FOREIGN, /* the sender is another VM's address */
 	DROP_BANDWIDTH,
+	DROP_TRUSTED, /* the destination trusts the node's address; the rule is an enum trusted_type */
 	DROP_REASONS,
 };
 
@@ -42,7 +43,7 @@ struct drop {
 	uint16_t port; /* the destination of TCP or UDP */
 };
 
-/* [worker] Append the struct drop that the netdev table @table has recorded to @ret. */
-void drops_read(const char *table, struct buf *ret);
+/* [worker] Append the struct drop that @table has recorded to @ret. */
+void drops_read(const char *family, const char *table, struct buf *ret);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "net/lan/drops.h"
 #include "net/lan/tables.h"
+#include "net/lan/filter_trusted.h"
 
 #include <netinet/in.h>
 #include <stdio.h>
@@ -208,6 +209,19 @@ static void begin_from(struct buf *text, const char *device, bool is_tap, int pr
 		buf_printf(text, PASS_PROBES, FILTER_PROBE_MARK);
 }
 
+/* lan_limits_pass() predicts it. The order of the rules does not matter, since one that denies drops the packet. */
+static void add_passes(struct buf *text, const struct lan_limits *limits)
+{
+	if (limits->options.pass)
+		buf_printf(text, "meta mark set %#x\n", TRUSTED_MARK(limits->options.pass));
+	for (size_t i = 0; i < limits->n && limits->options.rule_pass; i++) {
+		if (!lan_rule_is_explicit(&limits->rules[i]))
+			continue;
+		add_match(text, &limits->rules[i]);
+		buf_printf(text, " meta mark set %#x\n", TRUSTED_MARK(limits->options.rule_pass));
+	}
+}
+
 /* Each set costs time at every start, so a NIC has only those that it can fill. */
 static unsigned details_of(const struct lan_limits *limits)
 {
@@ -238,6 +252,7 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	add_bandwidth(&text, limits, false);
 	if (out)
 		buf_printf(&text, "jump outbound\n");
+	add_passes(&text, limits);
 	if (in)
 		remember(&text, false, "asked");
 	buf_printf(&text, "}\nchain to {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
@@ -263,7 +278,8 @@ void filter_expect_udp(const char *device, const struct lan_ip *peer, uint16_t p
 
 	(void)snprintf(element, sizeof element, "{ %s . %u . %u timeout 10s }", lan_ip_format(peer, text), peer_port,
 		       port);
-	(void)tables_run_on_set(device, "add element", peer->is_v6 ? "asked6" : "asked4", element, NULL, NULL);
+	(void)tables_run_on_set("netdev", device, "add element", peer->is_v6 ? "asked6" : "asked4", element, NULL,
+				NULL);
 }
 
 bool filter_is_foreign(const char *device, const struct lan_ip *ip)
@@ -272,7 +288,7 @@ bool filter_is_foreign(const char *device, const struct lan_ip *ip)
 
 	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
 	(void)snprintf(element, sizeof element, "{ %s }", lan_ip_format(ip, text));
-	return tables_run_on_set(table, "get element", ip->is_v6 ? "v6" : "v4", element, NULL, NULL);
+	return tables_run_on_set("netdev", table, "get element", ip->is_v6 ? "v6" : "v4", element, NULL, NULL);
 }
 
 void filter_read_drops(const char *device, struct buf *ret)
@@ -280,8 +296,8 @@ void filter_read_drops(const char *device, struct buf *ret)
 	char table[IFNAMSIZ + 8];
 
 	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
-	drops_read(device, ret);
-	drops_read(table, ret);
+	drops_read("netdev", device, ret);
+	drops_read("netdev", table, ret);
 }
 
 bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS])

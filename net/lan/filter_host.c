@@ -4,6 +4,7 @@
 
 #include "net/lan/calls.h"
 #include "net/lan/tables.h"
+#include "net/lan/filter_trusted.h"
 
 #include <string.h>
 
@@ -101,8 +102,8 @@ int filter_gateway(const char *bridge, const char *subnet, struct err *e)
 		   "chain in {\ntype filter hook input priority 0\npolicy accept\n"
 		   "ip daddr %s iifname != \"%s\" iifname != \"lo\" drop\niifname != \"%s\" accept\n"
 		   "ct state { established, related } accept\nudp dport { 53, 67 } accept\ntcp dport 53 accept\n"
-		   "ip protocol 1 accept\ndrop\n}\n",
-		   subnet, bridge, bridge);
+		   "ip protocol 1 accept\nmeta mark %#x accept\ndrop\n}\n",
+		   subnet, bridge, bridge, TRUSTED_ADMITTED);
 	buf_printf(&text,
 		   "chain through {\ntype filter hook forward priority 0\npolicy accept\n"
 		   "ct status dnat accept\niifname \"kp*\" accept\n" /* a VPN's own rules restrict its device */

@@ -3,6 +3,7 @@
 #include "net/lan/policy.h"
 
 #include <netinet/in.h>
+#include <string.h>
 
 static bool matches(const struct lan_rule *rule, const struct lan_flow *flow)
 {
@@ -37,6 +38,20 @@ bool lan_rules_admit(const struct lan_rule *rules, size_t n, const char *source,
 	struct lan_flow flow = {.in = true, .protocol = IPPROTO_TCP, .port = port};
 
 	return lan_ip_parse(source, &flow.peer) && lan_rules_judge(rules, n, false, &flow).passes;
+}
+
+bool lan_rule_is_explicit(const struct lan_rule *rule)
+{
+	return !rule->in && !rule->denies && rule->first && rule->net[0] &&
+	       strcmp(strchrnul(rule->net, '/'), "/0") != 0;
+}
+
+enum lan_pass lan_limits_pass(const struct lan_limits *limits, const struct lan_flow *flow)
+{
+	for (const struct lan_rule *rule = limits->rules; rule < limits->rules + limits->n; rule++)
+		if (lan_rule_is_explicit(rule) && matches(rule, flow))
+			return limits->options.rule_pass;
+	return limits->options.pass;
 }
 
 bool lan_limits_grant(const struct lan_limits *limits, const struct lan_ip *ip)

@@ -20,11 +20,15 @@ struct lan_rule {
 #define LAN_TRUNK_RANGES_MAX 16
 #define LAN_EXTRA_MAX        8
 
+/* What a packet from a managed network may reach of the services that trust its node (net/lan/filter_trusted.h). */
+enum lan_pass : uint8_t { PASS_NONE, PASS_API /* the members' TCP port */, PASS_ALL };
+
 /* Of one NIC. It has no padding. */
 struct lan_options {
 	bool is_unplugged, allows_any_mac;
-	bool forwards;   /* it may send IP packets with any source address */
-	uint8_t n_extra; /* further addresses or subnets that it may use, despite lan_limits.address */
+	bool forwards;                 /* it may send IP packets with any source address */
+	enum lan_pass pass, rule_pass; /* of any packet, and of one that matches a lan_rule_is_explicit() */
+	uint8_t n_extra;               /* further addresses or subnets that it may use, despite lan_limits.address */
 	char extra[LAN_EXTRA_MAX][LAN_ADDRESS_BYTES_MAX + 4];
 	uint16_t n_trunk, trunk[LAN_TRUNK_RANGES_MAX][2]; /* the first and the last of each range of tagged VLANs */
 };
@@ -61,6 +65,10 @@ struct lan_verdict lan_rules_judge(const struct lan_rule *rules, size_t n, bool 
 				   const struct lan_flow *flow);
 /* [any] Whether any rule allows traffic in that direction, which blocks all other. */
 bool lan_rules_restrict(const struct lan_rule *rules, size_t n, bool in);
+/* [any] Whether @rule allows outbound traffic by naming both its destination and its ports. */
+bool lan_rule_is_explicit(const struct lan_rule *rule);
+/* [any] The pass that filter_guest() gives the outbound @flow. */
+enum lan_pass lan_limits_pass(const struct lan_limits *limits, const struct lan_flow *flow);
 /* [any] Whether the NIC's own address and grants let it claim @ip. The addresses of other VMs are not considered. */
 bool lan_limits_grant(const struct lan_limits *limits, const struct lan_ip *ip);
 /* [any] Whether a guest's firewall accepts TCP connections from @source to @port. */

@@ -258,7 +258,7 @@ bool tables_add_packets(const char *name, const char *counter, uint64_t *sum)
 	return found;
 }
 
-bool tables_run_on_set(const char *name, const char *verb, const char *set, const char *elements,
+bool tables_run_on_set(const char *family, const char *name, const char *verb, const char *set, const char *elements,
 		       void (*each)(void *ctx, const char *json), void *ctx)
 {
 	char command[256], declaration[48];
@@ -267,12 +267,12 @@ bool tables_run_on_set(const char *name, const char *verb, const char *set, cons
 
 	(void)snprintf(declaration, sizeof declaration, "set %s {", set);
 	lock();
-	t = *find("netdev", name);
+	t = *find(family, name);
 	for (int i = 0; i < 2 && t && t->body && strstr(t->body, declaration); i++) {
 		const char *output;
 
-		(void)snprintf(command, sizeof command, "%s netdev %s %s %s\n", verb, i ? t->locked_name : t->name, set,
-			       elements);
+		(void)snprintf(command, sizeof command, "%s %s %s %s %s\n", verb, family, i ? t->locked_name : t->name,
+			       set, elements);
 		output = each ? nft_execute_json(&all->nft, command) : nft_execute(&all->nft, command, NULL);
 		if (output && each)
 			each(ctx, output);

@@ -35,9 +35,9 @@ uint32_t tables_generation(void);
 /* [worker] Keep the holder process running while there are tables, and stop it when there are none. */
 [[nodiscard]] int tables_hold(struct err *e);
 
-/* [worker] Run "@verb netdev TABLE @set @elements" for both copies of the netdev table @name, if it has that set.
+/* [worker] Run "@verb @family TABLE @set @elements" for both copies of the table @name, if it has that set.
  * @each may be NULL, and gets each output as JSON. Returns whether any succeeded. */
-bool tables_run_on_set(const char *name, const char *verb, const char *set, const char *elements,
+bool tables_run_on_set(const char *family, const char *name, const char *verb, const char *set, const char *elements,
 		       void (*each)(void *ctx, const char *json), void *ctx);
 
 /* Add the packets of the named @counter in a netdev table to @sum. False: there is no such counter. */

@@ -386,6 +386,17 @@ static void card_on(struct store *store, const struct vm_card *c, const char *ma
 	(void)snprintf(ret->address, sizeof ret->address, "%.45s", c->address);
 }
 
+/* The Kubernetes driver calls the API from VMs with volume slots. A project that is kept off the nodes' network does
+ * not get at its services by writing a rule. */
+static void give_passes(struct store *store, const char *vm, const struct vm_spec *spec, struct lan_options *ret)
+{
+	char project[NAME_BYTES_MAX];
+
+	ret->pass = spec->volume_slots > 0 ? PASS_API : PASS_NONE;
+	if (spec->n_firewall > 0 && store_project_of(store, "vm", vm, project))
+		ret->rule_pass = store_project_may_use(store, project, "network", LAN) ? PASS_ALL : PASS_API;
+}
+
 void cards_on(struct store *store, const char *vm, const char *node, struct hypervisor_cards *ret)
 {
 	struct vm_spec spec;
@@ -405,6 +416,8 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 			ret->v[i].queues = qos_nic_queues(&spec, row.spec.vcpus);
 		ret->v[i].legacy_slot = vm_legacy_pci_slot(&spec.networks[i]);
 		ret->v[i].options.is_unplugged |= store_is_isolated(store, vm);
+		if (lan_has_gateway(&ret->v[i].network))
+			give_passes(store, vm, &spec, &ret->v[i].options);
 	}
 }
 

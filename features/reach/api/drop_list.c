@@ -5,6 +5,7 @@
 #include "agent/api/vms/firewall.h"
 #include "net/lan/drops.h"
 #include "net/lan/filter.h"
+#include "net/lan/filter_trusted.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +28,7 @@ static const struct {
 	[DROP_ADDRESS] = {"address", "anti-spoofing: not the NIC's address; a router needs forwards", false},
 	[DROP_FOREIGN] = {"foreign-address", "anti-spoofing: the address of another VM", false},
 	[DROP_BANDWIDTH] = {"bandwidth", "above qos.network-bandwidth", false},
+	[DROP_TRUSTED] = {"trusts-node", "the guest would have its node's address at", false},
 };
 
 static int by_age(const void *a, const void *b)
@@ -65,7 +67,7 @@ static const struct result_key drop_keys[] = {
 	{"destination", RESULT_STRING | OR_NULL, VIA(d, to), COLUMN(6, "DESTINATION")},
 	{"port", RESULT_INTEGER | OR_NULL, VIA(d, port), COLUMN(7, "PORT")},
 	{"reason", RESULT_STRING, FROM(reason),
-	 .values = "rule|no-rule|priority-tag|mac|vlan|address|foreign-address|bandwidth"},
+	 .values = "rule|no-rule|priority-tag|mac|vlan|address|foreign-address|bandwidth|trusts-node"},
 	{"rule", RESULT_INTEGER, VIA(d, rule), KNOWN(has_rule)},
 	{"text", RESULT_STRING, FROM(text), COLUMN(8, "REASON")},
 	{0},
@@ -91,6 +93,8 @@ static void pack_drop(const struct inquiry *i, const struct reach_nic *nic, cons
 
 	(void)snprintf(number, sizeof number, "%u", d->protocol);
 	buf_printf(&text, "%s", reasons[d->reason].text);
+	if (d->reason == DROP_TRUSTED)
+		buf_printf(&text, " %s (kedge vm reach)", filter_trusted_name(d->rule));
 	if (has_rule && d->rule < i->spec.n_firewall) {
 		buf_printf(&text, " %u (", d->rule);
 		firewall_describe(&i->spec.firewall[d->rule], &text);
@@ -104,6 +108,23 @@ static void pack_drop(const struct inquiry *i, const struct reach_nic *nic, cons
 	buf_free(&text);
 }
 
+/* The node records these for all guests together, and their source address names the NIC. */
+static void read_trusted_drops(const struct reach_nic *nic, struct buf *ret)
+{
+	struct buf all = {0};
+	struct lan_ip from;
+
+	filter_trusted_read_drops(&all);
+	for (size_t k = 0; k < all.len / sizeof(struct drop); k++) {
+		const struct drop *d = (const struct drop *)(const void *)all.data + k;
+
+		if (lan_ip_parse(d->from, &from) &&
+		    (inquiry_list_has(nic->addresses, &from) || inquiry_list_has(nic->limits.address, &from)))
+			buf_append(ret, d, sizeof *d);
+	}
+	buf_free(&all);
+}
+
 static void pack_nic(const struct inquiry *i, const struct reach_nic *nic, struct pack *p)
 {
 	const struct drop *listed[LISTED_MAX];
@@ -112,6 +133,8 @@ static void pack_nic(const struct inquiry *i, const struct reach_nic *nic, struc
 	size_t n, n_listed = 0;
 
 	filter_read_drops(nic->device, &all);
+	if (nic->uses_nat)
+		read_trusted_drops(nic, &all);
 	drops = (void *)all.data;
 	n = all.len / sizeof *drops;
 	if (n > 0)

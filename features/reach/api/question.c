@@ -52,6 +52,7 @@ static void read_settings(struct api *api, const struct vm_card *spec, const str
 
 		CHECK(inet_ntop(AF_INET, &gateway, ret->gateway, sizeof ret->gateway) != NULL);
 		memcpy(ret->dns, ret->gateway, sizeof ret->dns);
+		ret->uses_nat = true;
 		ret->is_behind_nat = !has_vpn(api, network->name);
 	}
 	memcpy(ret->subnet, network->subnet, sizeof ret->subnet);
@@ -114,12 +115,13 @@ int inquiry_read_vm(struct inquiry *i, struct err *e)
 		node_network_problem(api->node, api->self, nic->network, nic->problem);
 	}
 	free(cards);
+	api_call_core(api, read_addresses_cb, q);
 	return 0;
 }
 
 /* ---- a VM at the other end ---- */
 
-static bool is_listed(const char *list, const struct lan_ip *wanted)
+bool inquiry_list_has(const char *list, const struct lan_ip *wanted)
 {
 	char copy[REASON_BYTES_MAX], *rest = NULL;
 	struct lan_ip ip;
@@ -176,7 +178,7 @@ static void find_peer_at(struct inquiry *i, const struct lan_ip *ip)
 
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
 		store_vm_answers(i->api->store, vm, addresses);
-		if (!vm->owner || !is_listed(addresses, ip) || strcmp(vm->spec.name, i->question.vm) == 0 ||
+		if (!vm->owner || !inquiry_list_has(addresses, ip) || strcmp(vm->spec.name, i->question.vm) == 0 ||
 		    !scope_shows(i->api, &i->request->who, "vm", vm->spec.name))
 			continue;
 		spec_of_vm(i->api->store, vm->spec.name, &i->peer_spec);
@@ -286,7 +288,5 @@ int inquiry_read_target(struct inquiry *i, struct err *e)
 	else
 		rc = err_set(e, PROTO_E_INVALID,
 			     "invalid host; expected the IP address of another host, a VM or a DNS name");
-	if (rc == 0)
-		api_call_core(i->api, read_addresses_cb, q);
 	return rc;
 }

@@ -24,6 +24,8 @@ struct inquiry {
 
 /* question.c: describe the VM that @i->request names. */
 [[nodiscard]] int inquiry_read_vm(struct inquiry *i, struct err *e);
+/* Whether @wanted is in a @list of addresses that commas separate. */
+bool inquiry_list_has(const char *list, const struct lan_ip *wanted);
 /* Add the host, the port and the direction. */
 [[nodiscard]] int inquiry_read_target(struct inquiry *i, struct err *e);
 
