@@ -159,6 +159,10 @@ static int deliver(struct arm *a, const struct args *args, const struct azure_re
 	int rc;
 
 	azure_write_yaml(result->documents, &text);
+	/* Custom data stays out of git. A .gitignore that exists is the user's. */
+	if (writes && json_object_size(result->files) > 0 &&
+	    access(arm_format(a, "%s/.gitignore", args->output), F_OK) < 0)
+		arm_put(result->files, ".gitignore", arm_string(a, "/*.user-data\n", strlen("/*.user-data\n")));
 	arm_put(result->files, DOCUMENTS_FILE, arm_string(a, (const char *)text.data, text.len));
 	rc = writes ? write_files(a, args->output, result->files, e) : 0;
 	if (rc == 0 && args->json) {

@@ -142,6 +142,7 @@ class Templates(unittest.TestCase):
         found, left_out = self.convert(SHOP.read_bytes(), *options, key=KEY + "\r\n", password="hunter2")
         self.assertEqual(list(found), ["shop", "db-1", "db-2", "web", "front"])
         self.assertEqual(found["shop"]["subnet"], "10.40.0.0/23")
+        self.assertEqual((self.dir / "out/.gitignore").read_text(), "/*.user-data\n")
         self.assertEqual(found["db-2"], {
             "kind": "vm", "name": "db-2", "vcpus": 1, "memory": "512MiB", "labels": {"tier": 'a: "b" #c'},
             "disks": [{"name": "root", "size": "1GiB", "image": "debian-12"}, {"name": "lun0", "size": "1GiB"},

@@ -8,7 +8,9 @@
 #include "features/fleet/api/feature.h"
 #include "base/mask.h"
 #include "features/fleet/results.h"
+#include "features/fleet/api/rollout_secrets.h"
 
+#include <errno.h>
 #include <string.h>
 
 #define UNREACHABLE_AFTER (300 * USEC_PER_SEC)
@@ -174,8 +176,11 @@ static bool has_previous(const struct plan *plan)
 static int validate_rollout(struct plan *plan, struct mistake *m)
 {
 	const struct fleet_rollout_spec *old = plan->old, *spec = plan->spec;
-	bool is_replaced = old && strcmp(old->documents, spec->documents) != 0;
+	bool is_replaced;
 
+	if (rollout_secrets_restore(plan, m) < 0)
+		return -EINVAL;
+	is_replaced = old && strcmp(old->documents, spec->documents) != 0;
 	if (is_replaced && has_completed(plan, old->documents))
 		keep_previous(plan, old);
 	if (spec->revert && !has_previous(plan))
@@ -285,6 +290,7 @@ const struct kind_ops fleet_rollout_ops = {
 	.gives_access = true,
 	.is_one_time = true,
 	.validate = validate_rollout,
+	.redact = rollout_secrets_hide,
 	.status_result = &fleet_saved_result,
 	.restore_status = restore_rollout,
 	.readiness = judge_rollout,
