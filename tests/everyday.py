@@ -114,7 +114,7 @@ def pull_container(site: Site) -> None:
     site.until('"changes"', lambda: site.curl(*login, "--json", json.dumps({"documents": [vm]}),
                                               f"https://{site.node}/v1/rpc/resource.apply"))
     assert site.ask("vm show daily-app")["vm"]["container"]["digest"] == "sha256:" + digest
-    site.sh("kedge container-registry rm daily && kedge user rm daily && kedge ui --off")
+    site.sh("kedge container-registry rm daily && kedge user rm daily --remove-last-admin && kedge ui --off")
 
 
 TASKS = (add_catalog_image, run_vm, use_snapshot, import_ova, pull_container)

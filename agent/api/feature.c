@@ -64,6 +64,14 @@ int features_admit(struct api *api, const struct change *c, const struct kind_op
 	return rc;
 }
 
+int features_check_change(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	FEATURES_WITH (objects.check_change)
+		if ((*f)->objects.check_change(api, params, c, e) < 0)
+			return e->code;
+	return 0;
+}
+
 const char *features_address_user(struct api *api, const struct apply_places *places, const char *network,
 				  const char *address)
 {

@@ -78,6 +78,9 @@ struct feature {
 		/* @project: NULL for the one that the object has. */
 		int (*admit)(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec,
 			     const char *project, struct err *e);
+		/* Judge all that an apply or a deletion has planned. It may add conditions to @c. */
+		int (*check_change)(struct api *api, const struct msgpack_object *params, struct change *c,
+				    struct err *e);
 		/* Leave @ret empty to keep @doc. */
 		void (*fill_defaults)(struct api *api, const struct change *c, const struct kind_ops *ops,
 				      const struct msgpack_object *doc, const char *name, struct buf *ret);
@@ -145,6 +148,8 @@ void features_free(struct api *api);
 bool features_judge(struct api *api, const struct change *c, const struct kind *k);
 [[nodiscard]] int features_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec,
 				 const char *project, struct err *e);
+[[nodiscard]] int features_check_change(struct api *api, const struct msgpack_object *params, struct change *c,
+					struct err *e);
 const char *features_address_user(struct api *api, const struct apply_places *places, const char *network,
 				  const char *address);
 enum login_admission features_admit_login(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,

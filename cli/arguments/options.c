@@ -44,6 +44,7 @@ static const struct option_slot core_options[] = {
 	FLAG("--hard", hard),
 	{"--shutdown-timeout", .type = OPTION_VALUE, .is_of_feature = true},
 	FLAG("--follow", follow),
+	{"--remove-last-admin", .type = OPTION_FLAG, .is_of_feature = true},
 	{"--since", .type = OPTION_VALUE, .is_of_feature = true},
 	{"--until", .type = OPTION_VALUE, .is_of_feature = true},
 	{"--before", .type = OPTION_VALUE, .is_of_feature = true},
@@ -133,6 +134,9 @@ bool option_is_accepted(const struct command *c, size_t option)
 
 	if (is_in("--wait --no-wait --detach", name))
 		return is_in(c->options, "--wait") || is_in(c->options, "--no-wait") || is_in(c->options, "--detach");
+	if (strcmp(name, "--remove-last-admin") == 0) /* the refusal names it, so no help lists it */
+		return is_in("apply edit delete", c->words) ||
+		       is_in("user rm user set identity-provider rm identity-provider set", c->words);
 	return option < COMMON_OPTIONS || is_in(c->options, name) || (strcmp(name, "--csv") == 0 && command_is_list(c));
 }
 

@@ -3,6 +3,13 @@
 #include "cli/output/result_table.h"
 
 const struct result_column result_columns[] = {
+	{"Access", "NAME", "name", COLUMN_PLAIN},
+	{"Access", "BY", "by", COLUMN_PLAIN},
+	{"Access", "ID", "id", COLUMN_PLAIN},
+	{"Access", "ROLES", "roles", COLUMN_PLAIN},
+	{"Access", "EXPIRES", "expires", COLUMN_PLAIN},
+	{"Access", "LAST USED", "last_used", COLUMN_PLAIN},
+	{"Access", "ALIAS", "alias", COLUMN_PLAIN},
 	{"Advice", "KIND", "kind", COLUMN_PLAIN},
 	{"Advice", "NAME", "name", COLUMN_PLAIN},
 	{"Advice", "FINDING", "finding", COLUMN_PLAIN},
@@ -38,6 +45,11 @@ const struct result_column result_columns[] = {
 	{"DeletedVm", "BY", "deleted_by", COLUMN_PLAIN},
 	{"DeletedVm", "ERASE AT", "erase_at", COLUMN_OWN},
 	{"DeletedVm", "VOLUMES", "volumes", COLUMN_OWN},
+	{"CliLogin", "ID", "id", COLUMN_PLAIN},
+	{"CliLogin", "USER", "user", COLUMN_PLAIN},
+	{"CliLogin", "FROM", "source", COLUMN_PLAIN},
+	{"CliLogin", "CREATED", "created", COLUMN_PLAIN},
+	{"CliLogin", "EXPIRES", "expires", COLUMN_PLAIN},
 	{"DiskHealth", "DEVICE", "name", COLUMN_PLAIN},
 	{"DiskHealth", "MODEL", "model", COLUMN_PLAIN},
 	{"DiskHealth", "SERIAL", "serial", COLUMN_PLAIN},

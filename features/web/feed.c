@@ -5,6 +5,7 @@
  * subscriber's own credential is checked every second, and fetches its events. A subscriber that sees only some
  * projects polls for itself, and neither uses the shared polls nor lends them its credential. */
 #include "features/web/internal.h"
+#include "proto/resource/variables.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -310,6 +311,19 @@ static void append_essence(const struct msgpack_object *map, struct buf *ret)
 		append_essence(unpack_at(nodes, i), ret);
 }
 
+/* Viewers share the poll, whose credential may be an operator's. */
+static void add_status_json(const struct msgpack_object *status, struct buf *ret)
+{
+	struct buf hidden = {0};
+	struct unpack u;
+
+	variables_pack_hidden(status, &(struct pack){.out = &hidden});
+	CHECK(unpack_open(&u, hidden.data, hidden.len) == 0);
+	unpack_json_base64(u.root, ret);
+	unpack_free(&u);
+	buf_free(&hidden);
+}
+
 static void status_cb(void *ctx, const struct link_reply *reply)
 {
 	struct status_poll *status = ctx;
@@ -329,7 +343,7 @@ static void status_cb(void *ctx, const struct link_reply *reply)
 	status->essence = essence;
 	status->frame.len = 0;
 	buf_printf(&status->frame, "{\"status\":");
-	unpack_json_base64(reply->result, &status->frame);
+	add_status_json(reply->result, &status->frame);
 	buf_printf(&status->frame, "}");
 	advance_all();
 }

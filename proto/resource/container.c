@@ -2,6 +2,7 @@
  * The fields of a VM's container, and their rules. */
 #include "proto/resource/container.h"
 #include "proto/resource/table.h"
+#include "proto/resource/variables.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -163,8 +164,8 @@ static const struct field fields[] = {
 	 TEXT(entrypoint), .is_exact = true, AT_START, .example = "/bin/sh"},
 	{"command", "arguments that replace the image's command; use secrets for those over 511 bytes",
 	 LIST(command, argument_kind), .by_name = true, AT_START, .example = "[nginx, -g, daemon off;]"},
-	{"env", "environment variables, visible to viewers; use secrets for longer values", LIST(env, variable_kind),
-	 .by_name = true, AT_START, .example = "[TZ=UTC]"},
+	{"env", "environment variables, whose values viewers do not see; use secrets for longer values",
+	 LIST(env, variable_kind), .by_name = true, AT_START, .example = "[TZ=UTC]"},
 	{"secrets", "secrets, as environment variables, files or arguments", LIST(secrets, secret_use_kind),
 	 .by_name = true, AT_START, .example = "[PASSWORD=db-password]"},
 	{"mounts", "where the VM's disks are mounted; they outlive an image update", LIST(mounts, mount_kind),
@@ -329,7 +330,7 @@ int container_check(const struct vm_container *c, const struct msgpack_object *g
 				   "container.digest: expected " CONTAINER_DIGEST_PREFIX " and 64 hexadecimal digits");
 	if (c->workdir[0] && c->workdir[0] != '/')
 		return mistake_set(m, unpack_key(group, "workdir"), "container.workdir must be an absolute path");
-	if (container_check_runtime(c, group, m) < 0)
+	if (container_check_runtime(c, group, m) < 0 || variables_check(c, group, m) < 0)
 		return -EINVAL;
 	return check_lists(c, group, m) < 0 ? -EINVAL : check_files(c, unpack_key(group, "files"), m);
 }

@@ -60,7 +60,7 @@ def wait_applied(cluster):
 
 
 def apply(cluster, text):
-    cluster.apply(cluster.leader(), text)
+    cluster.apply(cluster.leader(), text, True, "--remove-last-admin")
     wait_applied(cluster)
 
 

@@ -261,7 +261,7 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 		else
 			rc = plan_document(api, step % n, (enum pass)pass, c, e);
 		if (rc == 0 && step + 1 == PASSES * n)
-			return finish(api, c, e);
+			return features_check_change(api, params, c, e) < 0 ? e->code : finish(api, c, e);
 		if (rc == 0 && clock_boottime() >= c->until)
 			return METHOD_GOES_ON;
 	}

@@ -10,6 +10,8 @@
 #include "store/database/unreadable.h"
 #include "base/derive.h"
 #include "store/vms/attachments.h"
+#include "agent/api/requests/scope.h"
+#include "proto/resource/variables.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -41,10 +43,15 @@ static void show(struct api *api, const struct kind *k, const char *name, const 
 	char devices[NAME_BYTES_MAX] = "";
 	uint64_t hardware = 0;
 	struct unpack u = {0};
-	struct buf note = {0};
+	struct buf note = {0}, hidden = {0};
 
 	if (store_spec(api->store, kind_name(k), name, &note))
 		(void)store_unpack(&u, &note);
+	if (unpack_key(u.root, "container") && !scope_shows_variables(api, api->caller, k->name, name)) {
+		variables_pack_hidden(u.root, &(struct pack){.out = &hidden});
+		unpack_free(&u);
+		CHECK(unpack_open(&u, hidden.data, hidden.len) == 0);
+	}
 	if (machine) {
 		(void)unpack_u64(unpack_key(u.root, "hardware"), &hardware);
 		(void)unpack_str(unpack_key(u.root, "devices"), devices, sizeof devices);
@@ -52,6 +59,7 @@ static void show(struct api *api, const struct kind *k, const char *name, const 
 	}
 	note_show(k, u.root, p);
 	unpack_free(&u);
+	buf_free(&hidden);
 	buf_free(&note);
 }
 

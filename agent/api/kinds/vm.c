@@ -7,6 +7,8 @@
 #include "agent/api/apply/spec.h"
 #include "agent/api/objects/views.h"
 #include "store/vms/attachments.h"
+#include "agent/api/requests/scope.h"
+#include "proto/resource/variables.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -103,8 +105,17 @@ static void add_live(struct api *api, const char *name, struct buf *ret)
 {
 	const struct readiness r = readiness_of(api, &vm_ops, name);
 
+	buf_append(ret, &(bool){scope_shows_variables(api, api->caller, "vm", name)}, sizeof(bool));
 	view_vm_live(api, name, ret);
 	buf_append(ret, &r, offsetof(struct readiness, reason) + strlen(r.reason));
+}
+
+static void redact(struct api *api, void *spec)
+{
+	struct vm_spec *vm = spec;
+
+	if (!scope_shows_variables(api, api->caller, "vm", vm->name))
+		variables_hide(&vm->container);
 }
 
 const struct kind_ops vm_ops = {
@@ -117,6 +128,7 @@ const struct kind_ops vm_ops = {
 	.is_planned_last = true,
 	.status = pack_status,
 	.live = add_live,
+	.redact = redact,
 	.readiness = judge,
 	.deletion_effects = add_effects,
 	.plan = apply_vm_document,

@@ -213,7 +213,19 @@ static void add_put(const struct kind_ops *ops, const struct plan *plan, struct 
 		ops->accompany(plan, c);
 }
 
-static void report(const struct plan *plan, bool changed, struct applying *a)
+/* The differences must not show what a read hides. */
+static void tell_redacted(const struct kind_ops *ops, const struct plan *plan, struct buf *ret)
+{
+	const size_t size = plan->kind->size;
+	char *both = xcalloc(2, size);
+
+	ops->redact(plan->api, memcpy(both, plan->old, size));
+	ops->redact(plan->api, memcpy(both + size, plan->spec, size));
+	spec_tell(plan->kind, both, both + size, ret);
+	free(both);
+}
+
+static void report(const struct kind_ops *ops, const struct plan *plan, bool changed, struct applying *a)
 {
 	struct reported_change change = {plan->kind->name, plan->name,
 					 !plan->old ? "create"
@@ -221,7 +233,9 @@ static void report(const struct plan *plan, bool changed, struct applying *a)
 						    : "none",
 					 .exists = plan->old != nullptr};
 
-	if (plan->old)
+	if (plan->old && ops->redact)
+		tell_redacted(ops, plan, &change.fields);
+	else if (plan->old)
 		spec_tell(plan->kind, plan->old, plan->spec, &change.fields);
 	apply_report(a, &change);
 }
@@ -257,7 +271,7 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 	if (rc == 0)
 		rc = features_admit(api, c, ops, spec, plan.places->project, e);
 	if (rc == 0)
-		report(&plan, changed, c->applying);
+		report(ops, &plan, changed, c->applying);
 	if (rc == 0 && changed) {
 		add_put(ops, &plan, c);
 		changed_values_add(api, ops, name, spec, c);
@@ -326,12 +340,17 @@ static size_t dependents_max(void)
 	return n;
 }
 
+static bool outlives_definition(const struct resource_key *key)
+{
+	return strcmp(key->kind, PROJECT_KIND) == 0 && strcmp(key->name, PROJECT_DEFAULT) == 0;
+}
+
 static void delete_dependents(struct api *api, const struct resource_key *key, struct change *c)
 {
 	struct resource_key *users = xcalloc(dependents_max(), sizeof *users);
 	size_t n = store_resource_users(api->store, key->kind, key->name, users, dependents_max());
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n && !outlives_definition(key); i++) {
 		const struct kind_ops *ops = kind_ops_named(users[i].kind);
 
 		if (ops && ops->deleted_with &&
@@ -361,7 +380,7 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 		change_add(c, &command_resource_delete_type, &body);
 	}
 	changed_values_add(api, ops, body.key.name, NULL, c);
-	return 0;
+	return features_check_change(api, params, c, e);
 }
 
 static int check_unused(struct api *api, const struct resource_key *key, struct err *e)

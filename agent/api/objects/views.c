@@ -375,6 +375,8 @@ static bool pack_vm_list(struct api *api, struct listing *l, enum detail detail)
 
 		if (!vm->is_export && scope_shows(api, api->caller, "vm", vm->spec.name))
 			pack_vm(api, &l->p, vm, detail);
+		else if (scope_has_console(api, api->caller, vm->spec.name))
+			pack_vm(api, &l->p, vm, WITHOUT_DEFINITION);
 		if (clock_boottime() >= l->until)
 			return false;
 	}

@@ -8,6 +8,8 @@
 
 #define PERSON_BYTES 33
 
+#define CONSOLES_MAX 16 /* of one principal */
+
 #define CREDENTIAL_BYTES_MAX (NAME_BYTES_MAX + 16)
 
 /* What a permanent admin has entrusted to the cluster's hub or to a source, in addition to its role. */
@@ -23,6 +25,8 @@ struct principal {
 	bool is_auditor;    /* in addition to @role, which is then at least VIEWER, and never AUDITOR */
 	size_t n_grants;
 	struct net_grant grants[GRANTS_MAX];
+	size_t n_consoles;
+	char consoles[CONSOLES_MAX][UUID_BYTES]; /* the VMs for which it has the role console */
 	char project[NAME_BYTES_MAX]; /* the request's parameter `project`, which limits it; "": there is none */
 	char name[PRINCIPAL_BYTES_MAX];
 	char person[PERSON_BYTES];             /* of a provider's user: identity_person(). It is not forwarded. */
@@ -59,6 +63,12 @@ struct principal principal_of(const struct net_identity *identity);
 /* [any] Give @who the @role in @project, or in the whole cluster if that is NULL; the stronger role counts. Every login
  * method builds its principal with this, starting from the role MEMBER. False: it has GRANTS_MAX other grants. */
 bool principal_grant(struct principal *who, const char *project, enum net_role role);
+
+/* [any] Give @who the role console for the VM with this @uuid. False: it has that for CONSOLES_MAX other VMs. */
+bool principal_grant_console(struct principal *who, const char *uuid);
+bool principal_has_console(const struct principal *who, const char *uuid);
+/* [any] Has @who a role anywhere? */
+bool principal_has_rights(const struct principal *who);
 
 /* [any] Take from @who what exceeds @role, and, unless @project is empty, all rights outside that project. */
 void principal_restrict(struct principal *who, const char *project, enum net_role role);

@@ -146,7 +146,7 @@ void ctl_forget_change(struct request *r)
  * disks of both (P4). What a project limits waits too: an earlier entry could give the name to another project. */
 static bool is_derived(const struct request *r)
 {
-	return r->method->kind != METHOD_CHANGE || r->who.n_grants > 0 || r->who.project[0] ||
+	return r->method->kind != METHOD_CHANGE || r->who.n_grants + r->who.n_consoles > 0 || r->who.project[0] ||
 	       method_is_dry_run(r->method) || (r->method->is_derived && r->method->is_derived(r->ctl->api));
 }
 

@@ -109,6 +109,8 @@ int method_authorize(const struct method *m, const struct principal *who, const 
 		return PROTO_E_DENIED;
 	if (m->scope == SCOPE_CLUSTER)
 		return authorize_or_deny(who, m->verb, m->target, name, e);
+	if (m->admits_console && who->n_consoles > 0)
+		return 0;
 	return authorize_in(who, m->verb, m->target, NULL) ? 0 : scope_deny(who, m->verb, m->target, name, e);
 }
 
@@ -123,6 +125,8 @@ int method_check_object(struct api *api, const struct method *m, const struct pr
 	if (m->scope != SCOPE_NAMED)
 		return 0;
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	if (m->admits_console && scope_has_console(api, who, name))
+		return 0;
 	return scope_check(api, who, m->verb, m->target, name, e);
 }
 

@@ -93,6 +93,7 @@ struct method {
 	bool is_internal; /* only a node can compose it; @params is not documented */
 	bool is_strict;   /* @params is enforced; earlier methods ignore unknown parameters */
 	enum method_scope scope;
+	bool admits_console; /* the role console may call it; with SCOPE_NAMED, only for its VMs */
 	/* Its handler runs on the core loop: guests depend on it, or it uses the core's modules. It must be short. */
 	bool on_core;
 	bool is_urgent;  /* a guest waits for it, so it does not yield to derived changes */

@@ -8,6 +8,7 @@
 #define KIND             "kind", PARAM_STRING, "a resource kind", .required = true
 #define AFTER            "after", PARAM_STRING, .help = "the value of 'next' from the previous page"
 #define LIMIT            "limit", PARAM_INTEGER, .help = "the maximum number of objects in the page"
+#define LAST_ADMIN       "remove_last_admin", PARAM_BOOLEAN, .help = "proceed although no admin could log in afterwards"
 #define SHUTDOWN_TIMEOUT "shutdown_timeout_sec", PARAM_INTEGER, .help = "replaces the VM's shutdown-timeout this time"
 
 const struct param params_name[] = {
@@ -143,10 +144,8 @@ const struct param params_get[] = {
 };
 
 const struct param params_delete[] = {
-	{KIND},
-	{NAME},
-	{"revision", PARAM_INTEGER, .help = "fail unless the object has this revision"},
-	{0},
+	{KIND},       {NAME}, {"revision", PARAM_INTEGER, .help = "fail unless the object has this revision"},
+	{LAST_ADMIN}, {0},
 };
 
 const struct param params_apply[] = {
@@ -163,6 +162,7 @@ const struct param params_apply[] = {
 	 .help = "replace a first disk whose image differs; keep: keep all earlier ones; replace: only the last"},
 	{"digests", PARAM_OBJECT, .help = "the SHA-256 of uploaded kernels and initrds, by path"},
 	{"preconditions", PARAM_ARRAY, .help = "{kind, name, revision} each; revision 0: must not exist"},
+	{LAST_ADMIN},
 	{0},
 };
 

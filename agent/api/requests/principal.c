@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The roles of a principal: one for the whole cluster, and its grants in projects. */
+ * The roles of a principal: one for the whole cluster, and its grants in projects, and the consoles of single VMs. */
 #include "agent/api/requests/authorize.h"
 
 #include <stdio.h>
@@ -11,6 +11,7 @@
 #define HUB        ":hub"
 #define IDENTITY   ":identity"
 #define SECRETS    ":secrets"
+#define CONSOLES   ":consoles"
 
 static bool is_user_role(uint64_t role)
 {
@@ -79,6 +80,26 @@ bool principal_grant(struct principal *who, const char *project, enum net_role r
 	return true;
 }
 
+bool principal_has_console(const struct principal *who, const char *uuid)
+{
+	for (size_t i = 0; i < who->n_consoles; i++)
+		if (strcmp(who->consoles[i], uuid) == 0)
+			return true;
+	return false;
+}
+
+bool principal_grant_console(struct principal *who, const char *uuid)
+{
+	if (uuid[0] && who->n_consoles < CONSOLES_MAX && !principal_has_console(who, uuid))
+		text_fit(who->consoles[who->n_consoles++], UUID_BYTES, uuid);
+	return principal_has_console(who, uuid);
+}
+
+bool principal_has_rights(const struct principal *who)
+{
+	return who->role != NET_ROLE_MEMBER || who->n_grants > 0 || who->n_consoles > 0;
+}
+
 enum net_role principal_role_in(const struct principal *who, const char *project)
 {
 	size_t i = find_grant(who, project);
@@ -105,6 +126,8 @@ const char *principal_role_name(const struct principal *who)
 
 void principal_restrict(struct principal *who, const char *project, enum net_role role)
 {
+	if (project[0] || role > NET_ROLE_OPERATOR)
+		who->n_consoles = 0;
 	if (role == NET_ROLE_AUDITOR) {
 		who->is_auditor = !project[0] && principal_has_role(who, "", NET_ROLE_AUDITOR);
 		role = NET_ROLE_VIEWER;
@@ -127,7 +150,7 @@ void principal_pack_grants(const struct principal *who, struct buf *ret)
 {
 	struct pack p = {.out = ret};
 
-	if (who->n_grants == 0 && !who->is_temporary && !who->is_auditor && !who->credential[0])
+	if (who->n_grants + who->n_consoles == 0 && !who->is_temporary && !who->is_auditor && !who->credential[0])
 		return;
 	pack_map(&p);
 	if (who->is_temporary)
@@ -143,12 +166,20 @@ void principal_pack_grants(const struct principal *who, struct buf *ret)
 	}
 	for (size_t i = 0; i < who->n_grants; i++)
 		pack_kv_u64(&p, who->grants[i].project, who->grants[i].role);
+	if (who->n_consoles > 0) {
+		pack_key(&p, CONSOLES);
+		pack_array(&p);
+		for (size_t i = 0; i < who->n_consoles; i++)
+			pack_str(&p, who->consoles[i]);
+		pack_end(&p);
+	}
 	pack_end(&p);
 }
 
 void principal_read_grants(struct principal *who, const struct message_bin *packed)
 {
 	const struct msgpack_object *key, *value;
+	char uuid[UUID_BYTES];
 	struct unpack u = {0};
 
 	if (packed->n == 0 || unpack_open(&u, packed->p, packed->n) < 0)
@@ -166,6 +197,8 @@ void principal_read_grants(struct principal *who, const struct message_bin *pack
 		if (unpack_str(key, project, sizeof project) && unpack_u64(value, &role) && is_user_role(role))
 			(void)principal_grant(who, project, (enum net_role)role);
 	}
+	for (size_t i = 0; unpack_str(unpack_at(unpack_key(u.root, CONSOLES), i), uuid, sizeof uuid); i++)
+		(void)principal_grant_console(who, uuid);
 	unpack_free(&u);
 }
 

@@ -55,6 +55,23 @@ bool scope_shows(struct api *api, const struct principal *who, const char *kind,
 	return false;
 }
 
+bool scope_has_console(struct api *api, const struct principal *who, const char *vm)
+{
+	struct store_vm row;
+
+	return who && who->n_consoles > 0 && store_vm(api->store, vm, &row) && !row.is_export && !row.deleting &&
+	       principal_has_console(who, row.spec.uuid);
+}
+
+bool scope_shows_variables(struct api *api, const struct principal *who, const char *kind, const char *name)
+{
+	char project[NAME_BYTES_MAX];
+
+	return !who || authorize(who, VERB_WRITE, kind, name) ||
+	       (who->n_grants > 0 && store_project_of(api->store, kind, name, project) &&
+		authorize_in(who, VERB_WRITE, kind, project));
+}
+
 bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object,
 		       const char *project)
 {

@@ -7,11 +7,15 @@
 #include "agent/api/alerts/alert_codes.h"
 #include "agent/api/requests/methods.h"
 
-/* The projects that @who sees in this request. Here and in the next three, NULL is the node itself. */
+/* The projects that @who sees in this request. Here and in the next five, NULL is the node itself. */
 void scope_projects(const struct principal *who, struct project_set *ret);
 /* Is it kept from the nodes' details, and from all else that belongs to no project? */
 bool scope_is_member(const struct principal *who);
 bool scope_shows(struct api *api, const struct principal *who, const char *kind, const char *name);
+/* Has it the role console for the VM that has this name? That alone does not make scope_shows() true. */
+bool scope_has_console(struct api *api, const struct principal *who, const char *vm);
+/* Does it read the values of a container's variables in this object? Only those who may change them do. */
+bool scope_shows_variables(struct api *api, const struct principal *who, const char *kind, const char *name);
 /* @project is that of the alert, which may outlive its object. */
 bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object,
 		       const char *project);

@@ -34,8 +34,10 @@ void method_vm_console(struct api *api, struct request *r)
 	CHECK(unpack_str(unpack_key(r->params, "name"), name, sizeof name) &&
 	      console_find_vm(api->store, r->method->name, name, r->params, &vm));
 	console_log_path(api->console, name, log);
-	if (scope_is_member(&r->who) && store_project_of(api->store, "vm", name, project) &&
-	    !health_console_is_own(log, vm.spec.uuid, project))
+	if (unpack_key(r->params, "log") && scope_check(api, &r->who, VERB_OPERATE, "vm", name, NULL) < 0)
+		ctl_reject(r, PROTO_E_DENIED, "the role console does not include the log: open the console instead");
+	else if (scope_is_member(&r->who) && store_project_of(api->store, "vm", name, project) &&
+		 !health_console_is_own(log, vm.spec.uuid, project))
 		ctl_answer(r, PROTO_E_NOT_FOUND, "this node has no console for the VM", NULL);
 	else
 		console_request(api->console, r, &vm, r->params);

@@ -3,7 +3,6 @@
 #include "features/identity/api/users.h"
 
 #include "agent/api/kinds.h"
-#include "base/date.h"
 #include "features/identity/api/accounts.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/logins.h"
@@ -27,24 +26,39 @@ struct access_row {
 	usec_t expires;
 	usec_t last_used; /* 0: unknown */
 	const char *subject, *alias, *source;
+	const char *console_of; /* a VM */
 };
 
-static void pack_time(struct pack *p, const char *key, usec_t time)
-{
-	char text[32];
+struct access_view {
+	const struct access_row *row;
+	const char *roles;
+	char expires[32], last_used[32];
+};
 
-	pack_kv_str(p, key,
-		    time && time != USEC_INFINITY && date_format(time, DATE_UTC, text, sizeof text) ? text : NULL);
-}
+#define S struct access_view
+static const struct result_key access_keys[] = {
+	{"name", RESULT_STRING, VIA(row, name), COLUMN(1, "NAME")},
+	{"by", RESULT_STRING, VIA(row, by), COLUMN(2, "BY"),
+	 .values = "password|user-token|login|web-session|certificate|role-grant|identity-provider"},
+	{"id", RESULT_STRING | OR_NULL, VIA(row, id), COLUMN(3, "ID")},
+	{"roles", RESULT_STRING, FROM(roles), COLUMN(4, "ROLES")},
+	{"expires", RESULT_TIME | OR_NULL, FROM(expires), COLUMN(5, "EXPIRES")},
+	{"last_used", RESULT_TIME | OR_NULL, FROM(last_used), COLUMN(6, "LAST USED")},
+	{"subject", RESULT_STRING | OR_NULL, VIA(row, subject), .help = "the provider's stable ID"},
+	{"alias", RESULT_STRING | OR_NULL, VIA(row, alias), COLUMN(7, "ALIAS")},
+	{"source", RESULT_STRING | OR_NULL, VIA(row, source), .help = "the address from which it logged in"},
+	{0},
+};
+#undef S
+static const struct result access_result = {"Access", access_keys};
 
-static void pack_text(struct pack *p, const char *key, const char *text)
-{
-	pack_kv_str(p, key, text && text[0] ? text : NULL);
-}
+static const struct result_key access_list_keys[] = {{"access", RESULT_OBJECT | AS_STREAM, .of = &access_result}, {0}};
+const struct result access_list_result = {"AccessList", access_list_keys};
 
 static void pack_access(struct pack *p, const struct access_row *row)
 {
 	const struct principal *who = &row->who;
+	struct access_view v = {.row = row};
 	struct buf roles = {0};
 
 	if (row->expires <= clock_cluster())
@@ -55,19 +69,15 @@ static void pack_access(struct pack *p, const struct access_row *row)
 	for (size_t i = 0; i < who->n_grants; i++)
 		buf_printf(&roles, "%s%s in %s", roles.len ? ", " : "", role_name(who->grants[i].role),
 			   who->grants[i].project);
+	if (row->console_of || who->n_consoles > 0)
+		buf_printf(&roles, "%s" ROLE_CONSOLE "%s%s", roles.len ? ", " : "", row->console_of ? " of " : "",
+			   row->console_of ? row->console_of : "");
 	buf_printf(&roles, "%s", roles.len ? "" : USER_ROLE_NONE);
 	buf_append(&roles, "", 1);
-	pack_map(p);
-	pack_kv_str(p, "name", row->name);
-	pack_kv_str(p, "by", row->by);
-	pack_kv_str(p, "id", row->id);
-	pack_kv_str(p, "roles", (char *)roles.data);
-	pack_time(p, "expires", row->expires);
-	pack_time(p, "last_used", row->last_used);
-	pack_text(p, "subject", row->subject);
-	pack_text(p, "alias", row->alias);
-	pack_text(p, "source", row->source);
-	pack_end(p);
+	v.roles = (char *)roles.data;
+	accounts_format_time(row->expires, v.expires);
+	accounts_format_time(row->last_used, v.last_used);
+	result_pack(p, &access_result, &v);
 	buf_free(&roles);
 }
 
@@ -125,8 +135,12 @@ static void pack_grant(struct api *, const void *spec, struct pack *p)
 
 	(void)snprintf(subject, sizeof subject, "%s%s/%s%s", g->provider_group[0] ? "group " : "", g->provider,
 		       g->provider_user, g->provider_group);
-	pack_row(p, g->user[0] ? g->user : subject, role_grant_kind.name, g->name, with_role(g->role, g->in_project),
-		 role_grant_expiry(g));
+	pack_access(p, &(struct access_row){.name = g->user[0] ? g->user : subject,
+					    .by = role_grant_kind.name,
+					    .id = g->name,
+					    .who = with_role(g->role, g->in_project),
+					    .console_of = g->vm[0] ? g->vm : nullptr,
+					    .expires = role_grant_expiry(g)});
 }
 
 static void pack_rules(struct api *, const void *spec, struct pack *p)
@@ -227,16 +241,15 @@ static void pack_present(struct api *api, struct pack *out)
 
 int method_access_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	pack_map(out);
-	pack_key(out, "access");
-	pack_array(out);
+	unsigned position = 0;
+
+	(void)result_pack_until(out, &access_list_result, api, &position);
 	pack_each(api, &user_ops, pack_password, out);
 	pack_each(api, &user_token_ops, pack_token, out);
 	pack_present(api, out);
 	pack_certificates(api, out);
 	pack_each(api, &role_grant_ops, pack_grant, out);
 	pack_each(api, &identity_provider_ops, pack_rules, out);
-	pack_end(out);
-	pack_end(out);
+	(void)result_pack_until(out, &access_list_result, api, &position);
 	return 0;
 }

@@ -126,11 +126,36 @@ void accounts_follow_policy(const struct plan *plan, struct change *c)
 
 /* ---- views ---- */
 
-static void pack_time(struct pack *p, const char *key, usec_t time)
-{
-	char text[32];
+struct account_view {
+	struct account account;
+	bool has_totp;
+	const char *state;
+	char last_login[32], locked_until[32];
+};
 
-	pack_kv_str(p, key, time && date_format(time, DATE_UTC, text, sizeof text) ? text : NULL);
+#define S struct account_view
+static const struct result_key user_status_keys[] = {
+	{"totp", RESULT_BOOLEAN, FROM(has_totp), .help = "two-factor login is on"},
+	{"state", RESULT_STRING, FROM(state),
+	 .values = "active|locked|inactive|must-change|unchecked|disabled|no-password|not-a-sid"},
+	{"last_login", RESULT_TIME | OR_NULL, FROM(last_login)},
+	{"locked_until", RESULT_TIME | OR_NULL, FROM(locked_until)},
+	{0},
+};
+const struct result user_status_result = {"UserStatus", user_status_keys};
+
+static const struct result_key directory_user_status_keys[] = {
+	{"user", RESULT_STRING | OR_NULL, FROM(account.user), .help = "the name at the last login"},
+	{"", RESULT_KEYS, .of = &user_status_result},
+	{0},
+};
+#undef S
+const struct result directory_user_status_result = {"DirectoryUserStatus", directory_user_status_keys};
+
+void accounts_format_time(usec_t time, char ret[32])
+{
+	if (!time || time == USEC_INFINITY || !date_format(time, DATE_UTC, ret, 32))
+		ret[0] = '\0';
 }
 
 static const char *state_of(const struct resource_key *key, const struct account *a,
@@ -152,17 +177,16 @@ void accounts_pack_status(struct api *api, struct resource_key key, const char *
 	struct second_factor_claim claim;
 	struct login_policy_spec policy;
 	usec_t now = clock_cluster();
-	struct account a;
+	struct account_view v;
 
 	accounts_policy(api, &policy);
-	(void)accounts_load(api, key, &a);
+	(void)accounts_load(api, key, &v.account);
 	second_factor_load(api, key, &claim);
-	if (!is_local(&key))
-		pack_kv_str(p, "user", a.user[0] ? a.user : NULL);
-	pack_kv_bool(p, "totp", claim.secret[0] != '\0');
-	pack_kv_str(p, "state", state ? state : state_of(&key, &a, &policy, now));
-	pack_time(p, "last_login", a.last_login);
-	pack_time(p, "locked_until", account_locked_until(&a, &policy, CLIENT_ANY, now));
+	v.has_totp = claim.secret[0] != '\0';
+	v.state = state ? state : state_of(&key, &v.account, &policy, now);
+	accounts_format_time(v.account.last_login, v.last_login);
+	accounts_format_time(account_locked_until(&v.account, &policy, CLIENT_ANY, now), v.locked_until);
+	result_pack(p, is_local(&key) ? &user_status_result : &directory_user_status_result, &v);
 	explicit_bzero(&claim, sizeof claim);
 }
 

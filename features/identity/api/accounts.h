@@ -47,7 +47,9 @@ extern const struct param params_user_unlock[];
 void accounts_follow_user(const struct plan *plan, struct change *c);
 void accounts_follow_policy(const struct plan *plan, struct change *c);
 
-/* The status, inside a map. @state is shown unless it is NULL; then the account decides. */
+/* In whole seconds; empty for 0 and for USEC_INFINITY. */
+void accounts_format_time(usec_t time, char ret[32]);
+/* The status. @state is shown unless it is NULL; then the account decides. */
 void accounts_pack_status(struct api *api, struct resource_key key, const char *state, struct pack *p);
 void accounts_find_alerts(struct trouble_list *l);
 

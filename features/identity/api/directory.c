@@ -142,11 +142,11 @@ static const struct identity_provider *note_outcome(const struct query *q, const
 
 /* ---- names in the audit trail ----
  *
- * What was typed as the name may be a password. It is recorded only if it ends in the provider's domain, or if the
- * directory has shown this node that an account has it. */
+ * What was typed as the name may be a password. Even with the provider's domain after it, it is recorded only if
+ * the directory has shown this node that an account has it. */
 
-/* PROVIDER/USER in lower case, without the provider's domain. True: @user had that domain. */
-static bool spell_name(const struct identity_provider *p, const char *user, char ret[PRINCIPAL_BYTES_MAX])
+/* PROVIDER/USER in lower case, without the provider's domain. */
+static void spell_name(const struct identity_provider *p, const char *user, char ret[PRINCIPAL_BYTES_MAX])
 {
 	const char *at = strchr(user, '@');
 	bool has_domain = at && strcasecmp(at + 1, p->spec.ldap.domain) == 0;
@@ -155,7 +155,6 @@ static bool spell_name(const struct identity_provider *p, const char *user, char
 		       (int)(has_domain ? (size_t)(at - user) : strlen(user)), user);
 	for (char *c = ret + strlen(p->spec.name); *c; c++)
 		*c = (char)tolower((unsigned char)*c);
-	return has_domain;
 }
 
 static bool is_known(const struct directories *all, const char *name)
@@ -173,14 +172,15 @@ static void learn_name(struct api *api, const struct identity_provider *p, const
 	struct directories *all = identity_state(api)->directories;
 	char name[PRINCIPAL_BYTES_MAX];
 
-	(void)spell_name(p, user, name);
+	spell_name(p, user, name);
 	if (user[0] && !is_known(all, name))
 		all->known[all->n_known++ % NAMES_KNOWN] = crc32c(0, name, strlen(name));
 }
 
 static void name_attempt(struct query *q, const struct identity_provider *p)
 {
-	if (!spell_name(p, q->user, q->result.user) && !is_known(identity_state(q->api)->directories, q->result.user))
+	spell_name(p, q->user, q->result.user);
+	if (!is_known(identity_state(q->api)->directories, q->result.user))
 		explicit_bzero(q->result.user, sizeof q->result.user);
 }
 
@@ -452,7 +452,7 @@ static const char *state_of(const struct controller *c)
 	return c->checked_at == 0 ? "checking" : c->failures > 0 ? "failing" : "ready";
 }
 
-void directory_pack_status(struct api *api, const struct identity_provider *provider, struct pack *p)
+void directory_view(struct api *api, const struct identity_provider *provider, struct provider_view *ret)
 {
 	const struct controller *all = directory_of(api, provider)->controllers;
 	size_t best = 0;
@@ -460,18 +460,11 @@ void directory_pack_status(struct api *api, const struct identity_provider *prov
 	for (size_t i = 0; i < provider->spec.ldap.n_urls; i++)
 		if (all[best].failures > 0 || (all[i].checked_at > 0 && all[i].failures == 0))
 			best = i;
-	pack_kv_str(p, "state", provider->spec.disabled ? "disabled" : state_of(&all[best]));
-	pack_kv_str(p, "node", api->name);
-	pack_key(p, "controllers");
-	pack_array(p);
-	for (size_t i = 0; i < provider->spec.ldap.n_urls; i++) {
-		pack_map(p);
-		pack_kv_str(p, "url", provider->spec.ldap.urls[i].url);
-		pack_kv_str(p, "state", state_of(&all[i]));
-		pack_kv_str(p, "error", all[i].error[0] ? all[i].error : NULL);
-		pack_end(p);
-	}
-	pack_end(p);
+	ret->state = provider->spec.disabled ? "disabled" : state_of(&all[best]);
+	ret->n_controllers = provider->spec.ldap.n_urls;
+	for (size_t i = 0; i < ret->n_controllers; i++)
+		ret->controllers[i] =
+			(struct controller_view){provider->spec.ldap.urls[i].url, state_of(&all[i]), all[i].error};
 }
 
 /* The error is not quoted, because viewers read alerts. */

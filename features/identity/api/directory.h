@@ -28,8 +28,8 @@ void directory_step(struct api *api);
 /* After the loop has ended. */
 void directory_free(struct api *api);
 
-/* The status of the LDAP @provider, inside a map. */
-void directory_pack_status(struct api *api, const struct identity_provider *provider, struct pack *p);
+/* Fill in the status of the LDAP @provider. */
+void directory_view(struct api *api, const struct identity_provider *provider, struct provider_view *ret);
 void directory_find_alerts(struct trouble_list *l);
 
 #endif

@@ -272,13 +272,26 @@ static int find(struct api *api, const struct msgpack_object *params, struct res
 	return rc;
 }
 
+struct named_account {
+	const char *name, *user;
+};
+
+#define S struct named_account
+static const struct result_key account_keys[] = {
+	{"name", RESULT_STRING, FROM(name), .help = "the SID"},
+	{"user", RESULT_STRING | OR_ABSENT, FROM(user), .help = "PROVIDER/USER"},
+	{0},
+};
+#undef S
+const struct result directory_account_result = {"DirectoryAccount", account_keys};
+
 /* The audit trail takes these, because PROVIDER/USER is not the name of an object. */
 static void name_account(struct api *api, struct resource_key key, struct change *c)
 {
 	struct account a;
 
 	(void)accounts_load(api, key, &a);
-	call_params(ARGS(ARG_STR("name", key.name), ARG_IF(a.user[0], ARG_STR("user", a.user))), &c->result);
+	result_encode(&directory_account_result, &(struct named_account){key.name, a.user}, &c->result);
 }
 
 int method_directory_user_reset(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

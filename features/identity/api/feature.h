@@ -34,6 +34,9 @@ extern const struct feature identity_feature[];
 extern const struct kind_ops user_ops, identity_provider_ops, user_token_ops, role_grant_ops, login_policy_ops,
 	directory_user_ops;
 extern const struct alert_type identity_alerts[];
+extern const struct result access_list_result, credential_result, directory_account_result,
+	directory_user_status_result, login_index_result, login_link_result, login_list_result, revocation_result,
+	token_status_result, totp_offer_result, user_status_result;
 
 static inline struct identity_feature_state *identity_state(struct api *api)
 {
@@ -47,6 +50,11 @@ void providers_step(struct api *api);
 /* Cancel all calls to providers. Call providers_free() after the loop has ended. */
 void providers_close(struct api *api);
 void providers_free(struct api *api);
+
+/* ---- last_admin.c ---- */
+
+/* For objects.check_change. */
+int last_admin_check(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* ---- login_exchange.c ---- */
 

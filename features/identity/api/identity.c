@@ -26,7 +26,7 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 			(void)principal_grant(&who, rule->project[0] ? rule->project : NULL,
 					      users_role_named(rule->role));
 	role_grants_add_for_identity(api, p, id, &who);
-	if (who.role == NET_ROLE_MEMBER && who.n_grants == 0)
+	if (!principal_has_rights(&who))
 		return identity_explain(p, id, source, e);
 	if (directory_users_admit(api, p, id, e) < 0)
 		return PROTO_E_DENIED;

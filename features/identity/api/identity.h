@@ -26,8 +26,21 @@ const struct identity_provider *providers_at(struct api *api, size_t i);
 [[nodiscard]] int providers_run(struct api *api, const char *kind, struct buf *input, identity_run_done done, void *ctx,
 				struct err *e);
 
-/* The status of an existing OpenID Connect provider, inside a map. */
-void providers_pack_oidc_status(struct api *api, const char *name, struct pack *out);
+/* The status of a provider. Each type has its own part of it. */
+struct provider_view {
+	const char *type, *state, *node;
+	bool is_oidc, has_device_flow;
+	const char *error;
+	uint64_t n_keys;
+	usec_t keys_fetched;
+	size_t n_controllers;
+	struct controller_view {
+		const char *url, *state, *error;
+	} controllers[IDENTITY_LDAP_URLS_MAX];
+};
+
+/* For an existing OpenID Connect provider. */
+void providers_view_oidc(struct api *api, const char *name, struct provider_view *ret);
 void providers_find_alerts(struct trouble_list *l);
 
 #endif

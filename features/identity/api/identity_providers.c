@@ -242,24 +242,17 @@ void providers_free(struct api *api)
 
 /* ---- status ---- */
 
-void providers_pack_oidc_status(struct api *api, const char *name, struct pack *out)
+void providers_view_oidc(struct api *api, const char *name, struct provider_view *ret)
 {
 	const struct provider *p = providers_load(api, name);
 	struct oidc_metadata m = {0};
-	bool has_keys = identity_cache_metadata(&p->cache, clock_cluster(), &m);
-	char fetched[32];
 
-	clock_format(p->cache.fetched_sec * USEC_PER_SEC, fetched, sizeof fetched);
-	pack_kv_str(out, "state",
-		    !is_checked(p)    ? "disabled"
-		    : !p->was_checked ? "checking"
-		    : p->failures     ? "failing"
-				      : "ready");
-	pack_kv_str(out, "node", api->name);
-	pack_kv_str(out, "error", is_checked(p) && p->failures ? p->error : NULL);
-	pack_kv_u64(out, "keys", m.n_keys);
-	pack_kv_str(out, "keys_fetched", has_keys ? fetched : NULL);
-	pack_kv_bool(out, "device_flow", m.device_endpoint[0] != '\0');
+	if (identity_cache_metadata(&p->cache, clock_cluster(), &m))
+		ret->keys_fetched = p->cache.fetched_sec * USEC_PER_SEC;
+	ret->state = !is_checked(p) ? "disabled" : !p->was_checked ? "checking" : p->failures ? "failing" : "ready";
+	ret->error = is_checked(p) && p->failures ? p->error : NULL;
+	ret->n_keys = m.n_keys;
+	ret->has_device_flow = m.device_endpoint[0] != '\0';
 }
 
 /* The error is not quoted, because viewers read alerts. */

@@ -120,6 +120,7 @@ static void sign_work(uv_work_t *work)
 static void signed_cb(uv_work_t *work, int)
 {
 	struct exchange *x = work->data;
+	struct login_addresses addresses;
 	char expires[USER_TIME_BYTES];
 	struct buf response = {0};
 	struct pack p = {.out = &response};
@@ -142,7 +143,12 @@ static void signed_cb(uv_work_t *work, int)
 	pack_kv_str(&p, "expires", expires);
 	pack_pem(&p, "certificate", &x->certificate);
 	pack_pem(&p, "ca", &x->ca_cert);
-	logins_pack_addresses(x->api, &p);
+	logins_find_addresses(x->api, &addresses);
+	pack_key(&p, "addresses");
+	pack_array(&p);
+	for (size_t i = 0; i < addresses.n; i++)
+		pack_str(&p, addresses.v[i]);
+	pack_end(&p);
 	send_result(x, &p, true);
 }
 

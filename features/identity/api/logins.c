@@ -8,6 +8,7 @@
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/identity/api/last_use.h"
+#include "features/identity/api/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,8 +22,8 @@
 struct row {
 	char id[NAME_BYTES_MAX];
 	char user[PRINCIPAL_BYTES_MAX], source[ADDRESS_BYTES_MAX];
-	usec_t created, expires; /* clock_cluster() */
-	uint64_t bytes;          /* of the secret part */
+	usec_t created, expires, last_used; /* clock_cluster() */
+	uint64_t bytes;                     /* of the secret part */
 };
 
 /* A login from before a CA rotation counts as expired. */
@@ -294,6 +295,11 @@ int method_login_add(struct api *api, const struct msgpack_object *params, struc
 	return 0;
 }
 
+#define S struct store_resource
+static const struct result_key index_keys[] = {{"index", RESULT_INTEGER, FROM(uid)}, {0}};
+#undef S
+const struct result login_index_result = {"LoginIndex", index_keys};
+
 int method_login_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	char id[LOGIN_ID_BYTES] = "";
@@ -302,61 +308,68 @@ int method_login_added(struct api *api, const struct msgpack_object *params, str
 	(void)unpack_str(unpack_key(params, "id"), id, sizeof id);
 	if (!store_resource(api->store, LOGIN_KIND, id, &row))
 		return err_set(e, PROTO_E_CONFLICT, "the login was revoked: " LOG_IN_AGAIN);
-	pack_map(out);
-	pack_kv_u64(out, "index", row.uid);
-	pack_end(out);
+	result_pack(out, &login_index_result, &row);
 	return 0;
 }
 
 /* ---- listing, and logging out ---- */
 
-void logins_pack_addresses(struct api *api, struct pack *p)
+void logins_find_addresses(struct api *api, struct login_addresses *ret)
 {
 	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	size_t n = store_hosts(api->store, nodes, NODES_MAX);
 
-	pack_key(p, "addresses");
-	pack_array(p);
+	ret->n = 0;
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; i < n; i++)
-			if (!store_node_is_witness(&nodes[i]) && (nodes[i].node == api->self) == (pass == 0))
-				pack_str(p, nodes[i].address);
-	pack_end(p);
+			if ((nodes[i].node == api->self) == (pass == 0))
+				text_fit(ret->v[ret->n++], sizeof *ret->v, nodes[i].address);
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t time)
-{
-	char text[32];
+#define S struct row
+static const struct result_key login_keys[] = {
+	{"id", RESULT_STRING, FROM(id), COLUMN(1, "ID")},
+	{"user", RESULT_STRING, FROM(user), COLUMN(2, "USER")},
+	{"source", RESULT_STRING, FROM(source), COLUMN(3, "FROM")},
+	{"created", RESULT_TIME, FROM(created), COLUMN(4, "CREATED")},
+	{"expires", RESULT_TIME, FROM(expires), COLUMN(5, "EXPIRES")},
+	{"last_used", RESULT_TIME, FROM(last_used)},
+	{0},
+};
+#undef S
+static const struct result login_result = {"CliLogin", login_keys};
 
-	clock_format(time, text, sizeof text);
-	pack_kv_str(p, key, text);
-}
+struct login_list {
+	const char *fingerprint;
+	struct login_addresses addresses;
+	struct row *rows;
+	size_t n;
+};
+
+#define S struct login_list
+static const struct result_key login_list_keys[] = {
+	{"fingerprint", RESULT_STRING, FROM(fingerprint), .help = "of the cluster's CA"},
+	{"addresses", RESULT_STRING | AS_LIST, EACH(addresses.v, addresses.n), .help = "of the hosts"},
+	{"logins", RESULT_OBJECT | AS_LIST, EACH_BEHIND(rows, n), .of = &login_result, .help = "newest first"},
+	{0},
+};
+#undef S
+const struct result login_list_result = {"CliLogins", login_list_keys};
 
 int method_login_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
+	struct login_list list = {.fingerprint = api->ca_fingerprint};
 	size_t n;
-	struct row *rows = load_rows(api, &n);
 
-	pack_map(out);
-	pack_kv_str(out, "fingerprint", api->ca_fingerprint);
-	logins_pack_addresses(api, out);
-	pack_key(out, "logins");
-	pack_array(out);
-	for (const struct row *row = rows; row < rows + n; row++) {
-		if (row->expires <= clock_cluster())
-			continue;
-		pack_map(out);
-		pack_kv_str(out, "id", row->id);
-		pack_kv_str(out, "user", row->user);
-		pack_kv_str(out, "source", row->source);
-		pack_time(out, "created", row->created);
-		pack_time(out, "expires", row->expires);
-		pack_time(out, "last_used", last_use_stored(api, LOGIN_KIND, row->id, row->created));
-		pack_end(out);
+	list.rows = load_rows(api, &n);
+	for (struct row *row = list.rows; row < list.rows + n; row++) {
+		row->last_used = last_use_stored(api, LOGIN_KIND, row->id, row->created);
+		if (row->expires > clock_cluster())
+			list.rows[list.n++] = *row;
 	}
-	pack_end(out);
-	pack_end(out);
-	free(rows);
+	logins_find_addresses(api, &list.addresses);
+	result_pack(out, &login_list_result, &list);
+	free(list.rows);
 	return 0;
 }
 

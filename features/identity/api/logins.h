@@ -38,8 +38,13 @@ bool logins_load(struct api *api, const char *id, struct auth_session *ret, stru
 void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
 		usec_t lifetime, reply_fn done, void *ctx);
 
-/* Pack the key "addresses" with those of the nodes, this one's first. */
-void logins_pack_addresses(struct api *api, struct pack *p);
+/* Where users log in: the addresses of the hosts, this one's first. */
+struct login_addresses {
+	size_t n;
+	char v[NODES_MAX][ADDRESS_BYTES_MAX];
+};
+
+void logins_find_addresses(struct api *api, struct login_addresses *ret);
 
 int method_login_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_login_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

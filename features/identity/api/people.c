@@ -16,6 +16,7 @@
 #include "features/identity/api/logins.h"
 #include "features/identity/api/session_rows.h"
 #include "features/identity/kinds/user.h"
+#include "agent/api/apply/apply.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,11 +35,13 @@ const struct param params_login_revoke[] = {
 struct revocation {
 	struct api *api;
 	struct change *change;
+	struct buf *effects;
 	struct presence *all;
 	size_t n;
 	char user[PRINCIPAL_BYTES_MAX]; /* as Kedge calls the person */
 	const struct identity *person;  /* NULL: a local user, or nobody who is present */
 	uint64_t n_logins, n_sessions, n_tokens;
+	const char *namesake;
 };
 
 struct presence *people_present(struct api *api, size_t *ret_n)
@@ -96,8 +99,14 @@ bool people_session_has_ended(struct api *api, const struct auth_session *s)
 	return is_revoked(api, person, s->index) || logins_is_too_old(api, s->user, s->created);
 }
 
+/* One change can end the sessions of several users, and the store refuses to delete a row twice. */
 static void delete_row(struct change *c, const char *kind, const char *name)
 {
+	struct command_resource_delete body;
+
+	for (size_t at = 0; apply_next_body(c, &command_resource_delete_type, &at, &body);)
+		if (strcmp(body.key.name, name) == 0 && strcmp(body.key.kind, kind) == 0)
+			return;
 	change_add(c, &command_resource_delete_type, &(struct command_resource_delete){resource_key(kind, name)});
 }
 
@@ -146,7 +155,7 @@ static void end(struct revocation *r, const struct presence *p)
 
 	(void)snprintf(id, sizeof id, "%.*s", PEOPLE_ID_LENGTH, p->row);
 	delete_row(r->change, p->kind, p->row);
-	effect_add(r->change->effects, EFFECT_REMOVE, p->kind, id, "of %s is revoked", p->session.user);
+	effect_add(r->effects, EFFECT_REMOVE, p->kind, id, "of %s is revoked", p->session.user);
 	*(strcmp(p->kind, LOGIN_KIND) == 0 ? &r->n_logins : &r->n_sessions) += 1;
 }
 
@@ -157,7 +166,8 @@ static int revoke_id(struct revocation *r, const char *id, struct err *e)
 			end(r, p);
 			return 0;
 		}
-	return err_set(e, PROTO_E_NOT_FOUND, "no login or web session has the ID '%s' (kedge access ls)", id);
+	(void)err_set(e, PROTO_E_NOT_FOUND, "no login or web session has the ID '%s'", id);
+	return err_suggest(e, e->code, "access.list", nullptr, " (kedge access ls)");
 }
 
 static void end_tokens(struct revocation *r)
@@ -169,11 +179,38 @@ static void end_tokens(struct revocation *r)
 	for (size_t i = 0; i < n; i++)
 		if (kind_load(r->api, &user_token_ops, names[i], &token) && strcmp(token.user, r->user) == 0) {
 			delete_row(r->change, user_token_kind.name, names[i]);
-			effect_add(r->change->effects, EFFECT_REMOVE, user_token_kind.name, names[i],
-				   "of %s is revoked", r->user);
+			effect_add(r->effects, EFFECT_REMOVE, user_token_kind.name, names[i], "of %s is revoked",
+				   r->user);
 			r->n_tokens++;
 		}
 	free(names);
+}
+
+static void end_listed_sessions(struct revocation *r)
+{
+	for (const struct presence *p = r->all; p < r->all + r->n; p++)
+		if (strcmp(p->session.user, r->user) == 0)
+			end(r, p);
+}
+
+void people_end_sessions(struct api *api, const char *user, struct change *c)
+{
+	struct revocation r = {.api = api, .change = c};
+
+	text_fit(r.user, sizeof r.user, user);
+	r.all = people_present(api, &r.n);
+	end_listed_sessions(&r);
+	end_unlisted_sessions(&r);
+	free(r.all);
+}
+
+void people_end_credentials(struct api *api, const char *user, struct change *c, struct buf *effects)
+{
+	struct revocation r = {.api = api, .change = c, .effects = effects};
+
+	text_fit(r.user, sizeof r.user, user);
+	people_end_sessions(api, user, c);
+	end_tokens(&r);
 }
 
 /* A session from a link has the name of a certificate, which need not be that of a user. */
@@ -181,9 +218,7 @@ static int revoke_local_user(struct revocation *r, struct err *e)
 {
 	struct store_resource row;
 
-	for (const struct presence *p = r->all; p < r->all + r->n; p++)
-		if (strcmp(p->session.user, r->user) == 0)
-			end(r, p);
+	end_listed_sessions(r);
 	if (r->n_sessions == 0 && !store_resource(r->api->store, user_kind.name, r->user, &row))
 		return err_set(e, PROTO_E_NOT_FOUND,
 			       "no local user or web session is named '%s': for a company account, specify "
@@ -260,10 +295,11 @@ static int revoke_person(struct revocation *r, const char *typed, struct err *e)
 	if (!providers_find(r->api, provider_name))
 		return err_set(e, PROTO_E_NOT_FOUND, "identity provider '%s' not found (kedge identity-provider ls)",
 			       provider_name);
-	return err_set(e, PROTO_E_NOT_FOUND,
-		       "no login or web session matches '%s', so nothing was revoked: look for the person "
-		       "under another name (kedge access ls)",
-		       typed);
+	(void)err_set(
+		e, PROTO_E_NOT_FOUND,
+		"no login or web session matches '%s', so nothing was revoked: look for the person under another name",
+		typed);
+	return err_suggest(e, e->code, "access.list", nullptr, " (kedge access ls)");
 }
 
 static int revoke_user(struct revocation *r, const char *typed, struct err *e)
@@ -293,39 +329,47 @@ static const char *find_namesake(const struct revocation *r, const char *typed)
 	return NULL;
 }
 
-static void pack_result(const struct revocation *r, const char *namesake, struct pack *out)
+static void put_people(const void *row, struct result_out *out)
 {
-	pack_map(out);
-	pack_kv_u64(out, "revoked", r->n_logins);
-	pack_kv_u64(out, "sessions", r->n_sessions);
-	pack_kv_u64(out, "tokens", r->n_tokens);
-	if (namesake)
-		pack_kv_str(out, "namesake", namesake);
-	pack_key(out, "people");
-	pack_array(out);
-	if (r->user[0]) {
-		pack_map(out);
-		pack_kv_str(out, "user", r->user);
-		pack_kv_str(out, "subject", r->person && r->person->subject[0] ? r->person->subject : NULL);
-		pack_end(out);
-	}
-	pack_end(out);
-	pack_end(out);
+	const struct revocation *r = row;
+
+	result_put_row(out, r->user[0] ? r : nullptr);
 }
+
+#define S struct revocation
+static const struct result_key person_keys[] = {
+	{"user", RESULT_STRING, FROM(user)},
+	{"subject", RESULT_STRING | OR_NULL, VIA(person, subject), .help = "the provider's stable ID"},
+	{0},
+};
+static const struct result person_result = {"RevokedPerson", person_keys};
+
+static const struct result_key revocation_keys[] = {
+	{"revoked", RESULT_INTEGER, FROM(n_logins), .help = "how many logins of the CLI ended"},
+	{"sessions", RESULT_INTEGER, FROM(n_sessions), .help = "how many web sessions ended"},
+	{"tokens", RESULT_INTEGER, FROM(n_tokens), .help = "how many tokens were revoked"},
+	{"namesake", RESULT_STRING | OR_ABSENT, FROM(namesake),
+	 .help = "a user of that name with a login or a session through another provider, or locally"},
+	{"people", RESULT_OBJECT | AS_LIST, .put = put_people, .of = &person_result},
+	{0},
+};
+#undef S
+const struct result revocation_result = {"LoginRevocation", revocation_keys};
 
 int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct msgpack_object *id = unpack_key(params, "id"), *user = unpack_key(params, "user");
 	char typed[NAME_BYTES_MAX + IDENTITY_SUBJECT_BYTES_MAX];
-	struct revocation r = {.api = api, .change = c};
+	struct revocation r = {.api = api, .change = c, .effects = c->effects};
 	int rc;
 
 	if (!id == !user || !unpack_str(id ? id : user, typed, sizeof typed))
 		return err_set(e, PROTO_E_INVALID, "login.revoke: specify either id or user");
 	r.all = people_present(api, &r.n);
 	rc = id ? revoke_id(&r, typed, e) : revoke_user(&r, typed, e);
+	r.namesake = id ? NULL : find_namesake(&r, typed);
 	if (rc == 0)
-		pack_result(&r, id ? NULL : find_namesake(&r, typed), &(struct pack){.out = &c->result});
+		result_encode(&revocation_result, &r, &c->result);
 	free(r.all);
 	return rc;
 }

@@ -23,6 +23,11 @@ struct presence *people_present(struct api *api, size_t *ret_n);
 /* Has @s been revoked, or outlasted the lifetime that its provider now allows? */
 bool people_session_has_ended(struct api *api, const struct auth_session *s);
 
+/* Add the end of the sessions of the local @user to @c. */
+void people_end_sessions(struct api *api, const char *user, struct change *c);
+/* The same with the user's tokens, which @effects names. */
+void people_end_credentials(struct api *api, const char *user, struct change *c, struct buf *effects);
+
 extern const struct param params_login_revoke[];
 
 int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

@@ -13,6 +13,11 @@ void role_grants_add_for_user(struct api *api, const char *user, struct principa
 void role_grants_add_for_identity(struct api *api, const struct identity_provider *provider, const struct identity *id,
 				  struct principal *who);
 
+/* The number of grants of the local @user, other than the one named @except. */
+size_t role_grants_count(struct api *api, const char *user, const char *except);
+/* For kind_ops.release: end the sessions of a local user who has no role but this grant of a console. */
+void role_grants_release(struct api *api, const char *name, struct change *c);
+
 /* The wall time that expiries are compared with. */
 usec_t role_grants_now(struct api *api);
 

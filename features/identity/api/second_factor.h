@@ -47,7 +47,7 @@ int method_user_spend_totp(struct api *api, const struct msgpack_object *params,
 
 /* ---- totp_methods.c ---- */
 
-/* Pack a new key for the `user` in @params into an open map, for a client at @from that has no session yet. */
+/* Pack a new key for the `user` in @params, for a client at @from that has no session yet. */
 [[nodiscard]] int second_factor_offer(struct api *api, const struct msgpack_object *params, const char *from,
 				      struct pack *p, struct err *e);
 void method_user_new_totp(struct api *api, struct request *r);

@@ -110,16 +110,26 @@ int method_user_token_seen(struct api *api, const struct msgpack_object *params,
 	return 0;
 }
 
+struct token_view {
+	char valid_until[32];
+};
+
+#define S struct token_view
+static const struct result_key token_status_keys[] = {
+	{"valid_until", RESULT_TIME, FROM(valid_until), .help = "the expiry, as renewals have extended it"},
+	{0},
+};
+#undef S
+const struct result token_status_result = {"UserTokenStatus", token_status_keys};
+
 void token_expiry_status(struct api *api, const char *name, struct pack *p)
 {
 	struct user_token_spec token;
-	char text[32] = "";
+	struct token_view v = {0};
 
 	if (kind_load(api, &user_token_ops, name, &token))
-		(void)date_format(token_expiry(api, &token), DATE_UTC, text, sizeof text);
-	pack_map(p);
-	pack_kv_str(p, "valid_until", text);
-	pack_end(p);
+		(void)date_format(token_expiry(api, &token), DATE_UTC, v.valid_until, sizeof v.valid_until);
+	result_pack(p, &token_status_result, &v);
 }
 
 static void find_alert(struct trouble_list *l, const struct user_token_spec *token, usec_t now)

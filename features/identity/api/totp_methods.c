@@ -7,6 +7,7 @@
 #include "base/cluster_name.h"
 #include "base/codec.h"
 #include "features/identity/api/users.h"
+#include "features/identity/api/feature.h"
 
 #include <qrencode.h>
 #include <stdio.h>
@@ -19,22 +20,34 @@ const struct param params_user_new_totp[] = {
 	{0},
 };
 
-/* One string for each row, with 1 for a dark module. The client adds the margin. */
-static void pack_qr_code(const char *text, struct pack *p)
+struct totp_offer {
+	const char *secret, *uri;
+};
+
+static void put_qr_code(const void *offer, struct result_out *out)
 {
-	QRcode *qr = QRcode_encodeString(text, 0, QR_ECLEVEL_L, QR_MODE_8, 1);
+	QRcode *qr = QRcode_encodeString(((const struct totp_offer *)offer)->uri, 0, QR_ECLEVEL_L, QR_MODE_8, 1);
 	char row[QR_WIDTH_MAX + 1] = "";
 
 	CHECK(qr && qr->width <= QR_WIDTH_MAX);
-	pack_array(p);
 	for (int y = 0; y < qr->width; y++) {
 		for (int x = 0; x < qr->width; x++)
 			row[x] = qr->data[y * qr->width + x] & 1 ? '1' : '0';
-		pack_str(p, row);
+		result_put_text(out, row);
 	}
-	pack_end(p);
 	QRcode_free(qr);
 }
+
+#define S struct totp_offer
+static const struct result_key offer_keys[] = {
+	{"secret", RESULT_STRING, FROM(secret), .help = "it is not stored until it is sent back with a code"},
+	{"uri", RESULT_STRING, FROM(uri)},
+	{"qr", RESULT_STRING | AS_LIST, .put = put_qr_code,
+	 .help = "the URI as a QR code without its margin: a string for each row, with 1 for a dark module"},
+	{0},
+};
+#undef S
+const struct result totp_offer_result = {"TotpOffer", offer_keys};
 
 /* Nothing is stored: the client sends the secret back with a code. */
 static void pack_offer(struct api *api, const char *user, struct pack *p)
@@ -51,10 +64,7 @@ static void pack_offer(struct api *api, const char *user, struct pack *p)
 	percent_append(user, PERCENT_COMPONENT, &uri);
 	buf_printf(&uri, "@%.63s?secret=%s&issuer=Kedge", name, secret);
 	buf_append(&uri, "", 1);
-	pack_kv_str(p, "secret", secret);
-	pack_kv_str(p, "uri", (const char *)uri.data);
-	pack_key(p, "qr");
-	pack_qr_code((const char *)uri.data, p);
+	result_pack(p, &totp_offer_result, &(struct totp_offer){secret, (const char *)uri.data});
 	buf_free(&uri);
 }
 
@@ -85,9 +95,7 @@ void method_user_new_totp(struct api *api, struct request *r)
 			   NULL);
 		return;
 	}
-	pack_map(&p);
 	pack_offer(api, user, &p);
-	pack_end(&p);
 	ctl_answer(r, 0, "", &result);
 	buf_free(&result);
 }

@@ -14,6 +14,7 @@
 #include "features/identity/api/password_rules.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/auth/auth.h"
+#include "features/identity/api/credential_update.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,33 +24,6 @@
 #define APPLY_PATIENCE        (2 * USEC_PER_SEC)
 #define TOKEN_SECONDS_DEFAULT (90ULL * 86400)
 #define TOKEN_SECONDS_MAX     (3650ULL * 86400)
-
-struct credential_update {
-	uv_work_t work;
-	struct api *api;
-	struct request *request;
-	struct principal who; /* reads and writes the user */
-	char user[NAME_BYTES_MAX];
-	enum net_role role;  /* NONE: not specified */
-	const char *project; /* to which @role applies; "": the whole cluster */
-	/* from the commit until this node has applied it */
-	struct credential_update *next;
-	uint64_t replaced; /* the revision of the user */
-	usec_t deadline;
-	/* user.password */
-	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
-	struct password_history history;
-	bool is_reused;
-	/* a change of the caller's own credentials */
-	char current[PASSWORD_BYTES_MAX], current_hash[PASSWORD_HASH_BYTES_MAX];
-	uint64_t revision; /* of the user with that hash */
-	bool is_wrong;
-	/* the code to check first, and what becomes of its secret */
-	struct second_factor_claim totp;
-	enum { TOTP_KEEP, TOTP_SET, TOTP_REMOVE } totp_change;
-	/* user.token */
-	char token[USERS_SECRET_BYTES_MAX], id[NAME_BYTES_MAX], expires[USER_TIME_BYTES], renew[24];
-};
 
 /* The audit trail skips methods that every role may call. */
 static void audit_own_change(const struct credential_update *u, int code)
@@ -64,34 +38,37 @@ static void audit_own_change(const struct credential_update *u, int code)
 					    [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}});
 }
 
-/* The change has ended the caller's session, and the authenticator's next code may be 30 s away. */
-static void pack_renewal(const struct credential_update *u, struct pack *p)
-{
-	char code[USERS_SECRET_BYTES_MAX];
-
-	users_issue_code(u->api, u->user, u->hash[0] ? u->hash : u->current_hash,
-			 u->totp_change == TOTP_REMOVE ? "" : u->totp.secret,
-			 !u->hash[0] && password_must_change(u->api, u->user, u->current), code);
-	pack_kv_str(p, "code", code);
-}
+#define S struct credential_update
+static const struct result_key credential_keys[] = {
+	{"user", RESULT_STRING, FROM(user)},
+	{"role", RESULT_STRING, FROM(role_name)},
+	{"project", RESULT_STRING | OR_NULL, FROM(project), .help = "to which the role is limited"},
+	{"token", RESULT_STRING | OR_ABSENT, FROM(token), .help = "it is not shown again"},
+	{"id", RESULT_STRING | OR_ABSENT, FROM(id), .help = "of the token or the grant"},
+	{"expires", RESULT_TIME | OR_ABSENT, FROM(expires)},
+	{"code", RESULT_STRING | OR_ABSENT, FROM(code),
+	 .help = "for one login, after a change of your own credentials"},
+	{"vm", RESULT_STRING | OR_ABSENT, FROM(vm), .help = "of a grant"},
+	{"password", RESULT_STRING | OR_ABSENT, FROM(new_password),
+	 .help = "of the user that a grant has created; it is not shown again"},
+	{"addresses", RESULT_STRING | AS_LIST | OR_ABSENT, EACH(addresses.v, addresses.n),
+	 .help = "where the holder of a grant logs in"},
+	{0},
+};
+#undef S
+const struct result credential_result = {"UserCredential", credential_keys};
 
 static void finish_with(struct credential_update *u, int code, const char *text, const struct err_keys *keys)
 {
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_kv_str(&p, "user", u->user);
-	pack_kv_str(&p, "role", role_name(u->role));
-	pack_kv_str(&p, "project", u->project[0] ? u->project : NULL);
-	if (u->token[0]) {
-		pack_kv_str(&p, "token", u->token);
-		pack_kv_str(&p, "id", u->id);
-		pack_kv_str(&p, "expires", u->expires);
-	}
+	/* The change has ended the caller's session, and the authenticator's next code may be 30 s away. */
 	if (u->revision && code == 0)
-		pack_renewal(u, &p);
-	pack_end(&p);
+		users_issue_code(u->api, u->user, u->hash[0] ? u->hash : u->current_hash,
+				 u->totp_change == TOTP_REMOVE ? "" : u->totp.secret,
+				 !u->hash[0] && password_must_change(u->api, u->user, u->current), u->code);
+	u->role_name = u->vm[0] ? ROLE_CONSOLE : role_name(u->role);
+	result_encode(&credential_result, u, &result);
 	if (u->revision)
 		audit_own_change(u, code);
 	if (code < 0)
@@ -120,8 +97,9 @@ static bool is_applied_here(const struct credential_update *u)
 {
 	struct store_resource row;
 
-	if (u->token[0])
-		return store_resource(u->api->store, user_token_kind.name, u->id, &row);
+	if (u->id[0])
+		return store_resource(u->api->store, (u->vm[0] ? &role_grant_kind : &user_token_kind)->name, u->id,
+				      &row);
 	return store_resource(u->api->store, user_kind.name, u->user, &row) && row.revision > u->replaced;
 }
 
@@ -245,7 +223,9 @@ static void apply(struct credential_update *u, const struct msgpack_object *user
 	call_pack(&p, ARGS(ARG_NEW_SESSION));
 	pack_key(&p, "documents");
 	pack_array(&p);
-	if (!user || !u->token[0])
+	if (u->vm[0])
+		console_grant_pack(u, user, &p);
+	else if (!user || !u->token[0])
 		pack_user(u, unpack_key(user, "spec"), &p);
 	if (u->token[0])
 		pack_token(u, &p);
@@ -441,6 +421,17 @@ void method_user_password(struct api *api, struct request *r)
 	struct credential_update *u = begin(api, r);
 
 	if (u && read_password(u))
+		start_hash(u);
+}
+
+void method_user_grant(struct api *api, struct request *r)
+{
+	struct credential_update *u = begin(api, r);
+	struct err e = {0};
+
+	if (u && console_grant_prepare(u, &e) < 0)
+		finish_with(u, e.code, e.text, &e.keys);
+	else if (u)
 		start_hash(u);
 }
 

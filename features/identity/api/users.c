@@ -132,7 +132,7 @@ static bool load_user(struct api *api, const char *name, struct principal *ret)
 		return false;
 	*ret = users_rights(&user);
 	role_grants_add_for_user(api, name, ret);
-	return true;
+	return !user.temporary || principal_has_rights(ret);
 }
 
 static bool load_token(struct api *api, const char *token, struct principal *ret)
@@ -497,6 +497,20 @@ void users_issue_code(struct api *api, const char *user, const char *hash, const
 	auth_sessions_add(&users_of(api)->sessions, &code, clock_boottime(), ret);
 }
 
+struct login_link {
+	const char *code, *expires;
+};
+
+#define S struct login_link
+static const struct result_key login_link_keys[] = {
+	{"code", RESULT_STRING, FROM(code),
+	 .help = "for one login to the web UI of the receiving node, with the caller's name and role"},
+	{"expires", RESULT_TIME, FROM(expires)},
+	{0},
+};
+#undef S
+const struct result login_link_result = {"LoginLink", login_link_keys};
+
 /* A code and its session depend on the certificate that created them. Other credentials cannot create one. */
 void method_user_link(struct api *api, struct request *r)
 {
@@ -504,7 +518,6 @@ void method_user_link(struct api *api, struct request *r)
 		.is_code = true, .role = principal_shown_role(&r->who), .expires = clock_boottime() + CODE_LIFETIME};
 	char secret[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
 	if (!r->conn || net_identity_is_login(net_conn_identity(r->conn))) {
 		ctl_answer(r, PROTO_E_DENIED, "only kedge ui can create a login link, and not with kedge login", NULL);
@@ -519,10 +532,7 @@ void method_user_link(struct api *api, struct request *r)
 	text_fit(code.user, sizeof code.user, r->who.name);
 	auth_sessions_add(&users_of(api)->sessions, &code, clock_boottime(), secret);
 	users_format_time(CODE_LIFETIME, expires);
-	pack_map(&p);
-	pack_kv_str(&p, "code", secret);
-	pack_kv_str(&p, "expires", expires);
-	pack_end(&p);
+	result_encode(&login_link_result, &(struct login_link){secret, expires}, &result);
 	ctl_answer(r, 0, "", &result);
 	buf_free(&result);
 }

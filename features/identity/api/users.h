@@ -81,9 +81,10 @@ void users_name_session(const char *secret, struct principal *who);
 /* Is there at least one user? */
 bool users_exist(struct api *api);
 
-/* The methods user.link, user.token, user.password and user.change_password. */
+/* The methods user.link, user.token, user.grant, user.password and user.change_password. */
 void method_user_link(struct api *api, struct request *r);
 void method_user_token(struct api *api, struct request *r);
+void method_user_grant(struct api *api, struct request *r);
 void method_user_password(struct api *api, struct request *r);
 void method_user_change_password(struct api *api, struct request *r);
 /* The methods that turn two-factor login on and off: for the caller, and for any user. */
@@ -95,7 +96,8 @@ extern const struct param params_user_enrol_totp[], params_user_remove_totp[], p
 	params_user_reset_totp[];
 /* Sends the responses that waited for this node's state; all of them if @now is UINT64_MAX. */
 void user_credentials_step(struct api *api, usec_t now);
-extern const struct param params_user_token[], params_user_password[], params_user_change_password[];
+extern const struct param params_user_grant[], params_user_token[], params_user_password[],
+	params_user_change_password[];
 
 /* ---- shared by users.c, password_login.c and user_credentials.c ---- */
 

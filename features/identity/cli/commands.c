@@ -60,13 +60,17 @@ static const struct command identity_commands[] = {
 	 "--fingerprint --ca --provider --user --expires --browser --name --force", 1 | MAY_LACK_LAST, command_login},
 	{"logout", "[--dry-run]", "revoke the selected context's login, and delete its key", "", "--dry-run", PREVIEWS,
 	 command_logout},
-	{"grant", "[PROVIDER/]NAME [--group] --role viewer|auditor|operator|admin --expires 2h --reason TEXT",
+	{"grant",
+	 "[PROVIDER/]NAME [--group] --role viewer|auditor|operator|admin|console [--vm VM] --expires 2h --reason TEXT",
 	 "give a user or a group a role for a limited time",
+	 "  kedge grant vendor --vm scada --expires 4h\n"
 	 "  kedge grant anna --role admin --expires 2h --reason 'ticket 4711'\n"
 	 "  kedge grant entra/on-call --group --role operator --project shop --expires 7d --reason holidays\n"
 	 "NAME is a local user, or a user or group of an identity provider. Open sessions get the role too.\n"
+	 "--vm gives the role console: the screen, the serial console and the power of that VM. It needs no\n"
+	 "reason. A missing local user is then created with a password, and deleted with its last grant.\n"
 	 "To list and end grants: kedge role-grant ls, kedge role-grant rm ID.",
-	 "--group --role --expires --reason", 1, command_grant},
+	 "--group --role --vm --expires --reason", 1, command_grant},
 	{0},
 };
 
@@ -75,6 +79,7 @@ static const struct cli_group cli_groups[] = {{identity_commands, .before = "con
 static const struct cli_option cli_options[] = {
 	{.name = "--reason", .has_value = true, .before = "--replace"},
 	{.name = "--group"},
+	{.name = "--vm", .has_value = true},
 	{.name = "--browser"},
 	{.name = "--renew"},
 	{.name = "--ca", .has_value = true, .before = "--to"},

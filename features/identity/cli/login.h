@@ -77,6 +77,8 @@ int command_grant(const struct args *args, struct err *e);
 int command_user_enrol_totp(const struct args *args, struct err *e);
 int command_user_reset_totp(const struct args *args, struct err *e);
 int command_user_unlock(const struct args *args, struct err *e);
+/* Wait until the web UI and the REST API are served, unless they are off. */
+void user_await_http(const struct args *args);
 int command_user_token(const struct args *args, struct err *e);
 int command_user_password(const struct args *args, struct err *e);
 

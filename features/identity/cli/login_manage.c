@@ -2,6 +2,7 @@
  * kedge logout, login ls and login rm, and the errors of a login that has ended. */
 #include "features/identity/cli/login.h"
 #include "cli/objects/dry_run.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -136,17 +137,9 @@ int command_logout(const struct args *args, struct err *e)
 
 static void print_logins(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"ID", "USER", "FROM", "CREATED", "EXPIRES"};
-	static const char *const keys[] = {"id", "user", "source", "created", "expires"};
-	const struct msgpack_object *logins = unpack_key(result, "logins");
 	char text[CELL_BYTES], address[ADDRESS_BYTES_MAX];
-	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(logins); i++)
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_cell(&t, "%s", text_of(unpack_at(logins, i), keys[k], text, sizeof text));
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){.key = "logins", .result = "CliLogin"}, result);
 	(void)printf("\nUsers log in with:\n  kedge login %s --fingerprint %s\n",
 		     text_copy(unpack_at(unpack_key(result, "addresses"), 0), address, sizeof address),
 		     text_of(result, "fingerprint", text, sizeof text));

@@ -27,7 +27,7 @@ static int look_at_http(struct follow *f, struct err *)
 }
 
 /* The first user turns HTTP on, and a script uses its credential immediately. A failure to start is an alert. */
-static void await_http(const struct args *args)
+void user_await_http(const struct args *args)
 {
 	struct follow f = FOLLOW(args, look_at_http, .method = "web.show", .every = HTTP_POLL_EVERY,
 				 .end = clock_boottime() + HTTP_START_TIME);
@@ -65,7 +65,7 @@ int command_user_token(const struct args *args, struct err *e)
 			text_of(answer.result, "id", id, sizeof id));
 	rpc_free(&answer);
 	if (rc == 0)
-		await_http(args);
+		user_await_http(args);
 	return rc;
 }
 
@@ -125,7 +125,7 @@ int command_user_password(const struct args *args, struct err *e)
 			     text_of(answer.result, "role", role, sizeof role));
 	rpc_free(&answer);
 	if (rc == 0)
-		await_http(args);
+		user_await_http(args);
 	return rc;
 }
 

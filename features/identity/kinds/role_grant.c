@@ -4,6 +4,7 @@
 
 #include "base/date.h"
 #include "proto/resource/table.h"
+#include "base/features.h"
 
 #include <string.h>
 
@@ -27,6 +28,10 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (g->in_project[0] && strcmp(g->role, "auditor") == 0)
 		return mistake_in(m, root, "in-project",
 				  "the role auditor applies to the whole cluster: omit the project");
+	if ((strcmp(g->role, ROLE_CONSOLE) == 0) != (g->vm[0] != '\0') || (g->vm_id[0] && !g->vm[0]))
+		return mistake_in(m, root, "vm", "the role console requires a VM, and no other role is for one VM");
+	if (g->vm[0] && g->in_project[0])
+		return mistake_in(m, root, "in-project", "the role console applies to one VM: omit the project");
 	if (role_grant_expiry(g) == 0)
 		return mistake_set(m, unpack_key(root, "expires"),
 				   "expires must be a UTC time such as 2030-01-01T00:00:00Z");
@@ -49,14 +54,18 @@ static const struct field fields[] = {
 	 .example = "anna@example.com"},
 	{"provider-group", "the provider's group whose members get the role", TEXT(provider_group), FIXED,
 	 .example = "on-call"},
-	{"role", "what they may do in addition to their own roles", ROLE(role), FIXED, .required = true,
-	 .example = "operator"},
+	{"role", "what they may do in addition to their own roles", ENUM(role, ROLE_NAMES, ROLE_CONSOLE), FIXED,
+	 .required = true, .example = "operator"},
 	{"in-project", "the project in which the role applies; if omitted, the whole cluster", NAME(in_project), FIXED,
 	 .refers_to = "project", .example = "shop"},
 	{"expires", "the UTC time at which the grant ends and is deleted", TEXT(expires), FIXED, .required = true,
 	 .example = "2099-01-01T00:00:00Z"},
 	{"reason", "why the role is needed; the audit trail records it", TEXT(reason), FIXED, .required = true,
 	 .example = "ticket 4711"},
+	{"vm", "the VM whose consoles and power the role console gives; the grant follows it if it is renamed",
+	 NAME(vm), FIXED, .level = FEATURE_CONSOLE_ROLE, .example = "scada"},
+	{"vm-id", "the UUID of that VM", TEXT(vm_id), .in_specs = true, .stays = true, .counts = COUNTS_NEVER,
+	 .level = FEATURE_CONSOLE_ROLE, .example = "0b1f6a52-7c3e-4d19-9a55-2f1e8c7d4b60"},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .example = "approved by Otto"},
 };
 const struct kind role_grant_kind = {"role-grant", "a role grant", "a role for a limited time, with a reason",

@@ -5,6 +5,7 @@
 
 #include "proto/resource/spec.h"
 
+#define ROLE_CONSOLE                 "console"
 #define ROLE_GRANTS_MAX              256
 #define ROLE_GRANT_SUBJECT_BYTES_MAX 256
 #define ROLE_GRANT_REASON_BYTES_MAX  201 /* fits into an audit entry */
@@ -17,7 +18,8 @@ struct role_grant_spec {
 	char provider_user[ROLE_GRANT_SUBJECT_BYTES_MAX];
 	char provider_group[ROLE_GRANT_SUBJECT_BYTES_MAX];
 	char role[16];
-	char in_project[NAME_BYTES_MAX]; /* "": the whole cluster */
+	char in_project[NAME_BYTES_MAX];    /* "": the whole cluster */
+	char vm[NAME_BYTES_MAX], vm_id[40]; /* of ROLE_CONSOLE: the name when it was granted, and the UUID */
 	char expires[32];
 	char reason[ROLE_GRANT_REASON_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];

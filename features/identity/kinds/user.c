@@ -4,6 +4,7 @@
 
 #include "proto/resource/table.h"
 #include "proto/resource/write.h"
+#include "base/features.h"
 
 #include <errno.h>
 #include <string.h>
@@ -32,6 +33,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (user->n_projects > 0 && !kind_said(&user_kind, spec, "role"))
 		return mistake_set(m, unpack_key(root, "projects"),
 				   "a user with projects needs a role for the whole cluster too: add role: none");
+	if (user->temporary && (user->n_projects > 0 || strcmp(user->role, USER_ROLE_NONE) != 0))
+		return mistake_set(m, unpack_key(root, "temporary"),
+				   "a temporary user has the role none and no projects: set temporary to false");
 	if (totp_secret_check(user->totp_secret, root, m) < 0)
 		return -EINVAL;
 	if (!hash[0] || strcmp(hash, VALUE_KEPT) == 0 || strcmp(hash, "none") == 0 ||
@@ -58,8 +62,10 @@ static const struct field fields[] = {
 	 .preset = "viewer", .is_column = true},
 	{"projects", "further roles, each in one project", LIST(projects, grant_kind), .in_specs = true,
 	 .example = "[{name: shop, role: operator}]"},
-	{"disabled", "refuse the user's password, sessions and tokens, and revoke the user's certificates",
+	{"disabled", "refuse the user's password, and revoke the user's sessions, tokens and certificates",
 	 BOOL(disabled), .shows_default = true, .in_specs = true, .preset = "false", .is_column = true},
+	{"temporary", "the user has no role but its role grants, and is deleted when the last one ends",
+	 BOOL(temporary), .in_specs = true, .preset = "false", .level = FEATURE_CONSOLE_ROLE},
 	{"password-hash", "write-only Argon2id hash, set by kedge user password; kept if omitted, removed by none",
 	 TEXT(password_hash), .is_secret = true, .stays = true},
 	{USER_HISTORY_FIELD,

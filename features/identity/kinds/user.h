@@ -31,7 +31,7 @@ struct user_spec {
 	char role[16];
 	uint32_t n_projects;
 	struct user_grant projects[GRANTS_MAX];
-	bool disabled;
+	bool disabled, temporary;
 	char password_hash[256];
 	char earlier_passwords[USER_HISTORY_BYTES_MAX];
 	char totp_secret[TOTP_SECRET_BYTES_MAX];

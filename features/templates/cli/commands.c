@@ -55,6 +55,5 @@ static const struct command template_commands[] = {
 };
 
 static const struct cli_group groups[] = {{template_commands, .before = "image ls"}, {0}};
-static const struct cli_option options[] = {{.name = "--vm", .has_value = true}, {0}};
 
-const struct cli_feature templates_cli[] = {{.groups = groups, .options = options}};
+const struct cli_feature templates_cli[] = {{.groups = groups}};

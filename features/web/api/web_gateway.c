@@ -13,6 +13,7 @@
 #include "features/identity/api/second_factor.h"
 #include "features/identity/api/users.h"
 #include "features/web/web_link.h"
+#include "agent/api/kinds.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -258,6 +259,19 @@ static void invoke(struct web_gateway *g, const struct web_call *call, const str
 	ctl_request_submit(r, call->method, &params, done_cb, p);
 }
 
+static void pack_consoles(struct api *api, const struct principal *who, struct pack *p)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	pack_key(p, "consoles");
+	pack_array(p);
+	for (const struct store_vm *vm = vms; vm < vms + n; vm++)
+		if (principal_has_console(who, vm->spec.uuid))
+			pack_str(p, vm->spec.name);
+	pack_end(p);
+}
+
 static void describe_caller(struct web_gateway *g, const struct web_call *call, const struct users_use *use,
 			    const struct principal *who)
 {
@@ -278,6 +292,8 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	for (size_t i = 0; i < who->n_grants; i++)
 		pack_kv_str(&p, who->grants[i].project, role_name(who->grants[i].role));
 	pack_end(&p);
+	if (who->n_consoles > 0)
+		pack_consoles(g->api, who, &p);
 	pack_kv_str(&p, "cluster", cluster.name);
 	pack_kv_str(&p, "node", g->api->name);
 	if (use->has_password)
@@ -333,6 +349,26 @@ static void exchange(struct web_gateway *g, const struct web_call *call)
 	unpack_free(&u);
 }
 
+/* Copy the keys of the offer into the open map of @p. */
+static int offer_totp(struct api *api, const struct msgpack_object *params, const char *host, struct pack *p,
+		      struct err *e)
+{
+	const struct msgpack_object *key, *value;
+	char name[NAME_BYTES_MAX];
+	struct buf offer = {0};
+	struct unpack u;
+	int rc = second_factor_offer(api, params, host, &(struct pack){.out = &offer}, e);
+	const struct msgpack_object *root = kind_open(&u, &offer);
+
+	for (size_t i = 0; unpack_pair(root, i, &key, &value) && unpack_str(key, name, sizeof name); i++) {
+		pack_key(p, name);
+		pack_copy(p, value);
+	}
+	unpack_free(&u);
+	buf_free(&offer);
+	return rc;
+}
+
 /* These steps keep no state and contact no server. */
 static void prepare_login(struct web_gateway *g, const struct web_call *call)
 {
@@ -347,7 +383,7 @@ static void prepare_login(struct web_gateway *g, const struct web_call *call)
 	else if (call->params.n > READ_BYTES_MAX || unpack_open(&u, call->params.p, call->params.n) < 0)
 		(void)err_set(&e, PROTO_E_INVALID, "the request is too large or too deeply nested");
 	else if (strcmp(call->method, "totp") == 0)
-		e.code = second_factor_offer(g->api, u.root, call->host, &p, &e);
+		e.code = offer_totp(g->api, u.root, call->host, &p, &e);
 	else
 		e.code = oidc_authorize(g->api, u.root, false, &p, &e);
 	if (e.code == 0)

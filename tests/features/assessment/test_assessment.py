@@ -126,7 +126,7 @@ class Checks(harness.ClusterCase):
         c.apply(1, json.dumps({"kind": "identity-provider", "name": "corp",
                                "oidc": {"issuer": "https://127.0.0.1:%d" % harness.free_port(1), "client-id": "kedge"},
                                "rules": [{"group": "admins", "role": "admin", "conditions": {"mfa": True}}]}))
-        self.addCleanup(c.command, 1, "identity-provider", "rm", "corp")
+        self.addCleanup(c.command, 1, "identity-provider", "rm", "corp", "--remove-last-admin")
         self.assertEqual(set(failures(c)) - rest, {"second-factor"})
         c.command(1, "identity-provider", "set", "corp", "conditions.mfa=true")
         self.assertEqual(result_of(c, "second-factor"), "passed")
@@ -135,7 +135,7 @@ class Checks(harness.ClusterCase):
         for role, status in (("viewer", 403), ("operator", 403), ("auditor", 200), ("admin", 200)):
             response = web.client(self.c, role=role).request("GET", "/v1/compliance/assessment")
             self.assertEqual(response.status, status, role)
-            self.c.command(1, "user", "rm", "the-" + role)
+            self.c.command(1, "user", "rm", "the-" + role, "--remove-last-admin")
 
     def test_a_lasting_token_is_left_to_the_assessor(self):
         for options, result in ((("--expires", "90d"), "passed"), (("--expires", "400d"), "manual"),
@@ -148,7 +148,7 @@ class Checks(harness.ClusterCase):
     def test_a_password_from_before_the_rules_fails(self):
         c = self.c
         c.command(1, "user", "password", "anna", "--role", "admin", text="password\n")
-        self.addCleanup(c.command, 1, "user", "rm", "anna")
+        self.addCleanup(c.command, 1, "user", "rm", "anna", "--remove-last-admin")
         self.apply_rules("password-length")
         self.assertIn("anna", failures(c)["password-length"]["evidence"])
         c.command(1, "user", "password", "anna", text="correct horse 42\n")

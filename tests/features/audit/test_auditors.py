@@ -66,7 +66,7 @@ class Role(Case):
         self.assertEqual(self.rights(limited), (True, False))
         for user, role in (("otto", "auditor"), ("aud", "operator")):
             self.assertIn("cannot exceed", self.c.refusal(1, "user", "token", user, "--role", role).stderr)
-        self.c.command(1, "user", "set", "ada", "role=operator")
+        self.c.command(1, "user", "set", "ada", "role=operator", "--remove-last-admin")
         self.assertEqual(self.rights(limited), (False, False))
 
     def test_a_grant_adds_it_to_an_operator(self) -> None:

@@ -32,6 +32,7 @@ class Values(test_audit.AuditCase):
                 for entry in self.entries(action="object.") if entry["object"] == name]
 
     def test_rights_that_were_given_and_taken(self) -> None:
+        self.apply("user", "adam", role="admin")
         self.apply("user", "eve", role="viewer")
         self.apply("user", "eve", "--dry-run", role="operator")
         self.c.command(1, "user", "set", "eve", "role=admin")

@@ -146,15 +146,15 @@ class ActiveDirectory(harness.ClusterCase):
 
         self.define()
         self.assertIsNotNone(self.session("anna"))
-        self.assertEqual(recorded("Nora@Kedge.Test"), "corp/nora")
+        self.assertEqual(recorded("Anna@Kedge.Test"), "corp/anna")
         self.assertEqual(recorded("anna", provider="corp"), "corp/anna", "she has logged in")
         self.assertEqual(recorded("anna.adler@example.test"), "corp/anna.adler@example.test")
         self.assertEqual(recorded("dora", password=PASSWORD, provider="corp"), "corp/dora", "the account is disabled")
-        for typed in ("Marker2027", "P@ssw0rd.Marker", "anna@kedge.testMarker2027"):
+        for typed in ("Marker2027", "Marker2027@kedge.test", "P@ssw0rd.Marker", "anna@kedge.testMarker2027"):
             self.assertEqual(recorded(typed, provider="corp"), "")
         laptop = workstation.Workstation(self.c)
-        laptop.finish(laptop.start(*laptop.login_arguments(1), "--user", "typo@kedge.test"), "Wrong-password-4\n")
-        self.wait_audited("corp/typo")
+        laptop.finish(laptop.start(*laptop.login_arguments(1), "--user", "Marker@kedge.test"), "Wrong-password-4\n")
+        self.assertEqual(recorded("anna@kedge.test"), "corp/anna", "the earlier attempt has been written too")
         for path in glob.glob(self.c.root + "/n?/audit/*.jsonl") + [n.log for n in self.c.nodes]:
             self.assertNotIn(b"marker", pathlib.Path(path).read_bytes().lower(), path)
 

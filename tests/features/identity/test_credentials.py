@@ -70,6 +70,7 @@ class Credentials(harness.ClusterCase):
         self.assertEqual((plain_works(), late_works(), works()), (False, False, True))
 
     def test_certificates_follow_their_user(self):
+        self.user("boss", role="admin")
         self.user("bob", role="admin")
         held = [self.certificate("bob", role) for role in ("admin", "operator")] + [self.certificate("bo", "admin")]
         self.assertIn("loses the admin certificate", self.user("bob", "--dry-run", role="operator"))

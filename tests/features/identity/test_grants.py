@@ -154,7 +154,7 @@ class Grants(harness.ClusterCase):
             self.c.wait_for(lambda: log_in(paul, "ada", "admins"), 90, "a rule admits an admin", poll=1)
             own = {**grant, "name": "own", "provider-user": "ada"}
             self.assertIn(b"permanent admin", paul.request("POST", "/v1/role-grants", own).body)
-            self.kedge("delete", "identity-provider", "corp")
+            self.kedge("delete", "identity-provider", "corp", "--remove-last-admin")
             self.assertNotIn(grant["name"], self.names())
 
     def test_z_expiry_closes_streams_and_is_final(self):

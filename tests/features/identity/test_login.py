@@ -166,7 +166,7 @@ class Login(harness.ClusterCase):
         browser = self.web_session()
         self.define(session_lifetime="1s")
         self.c.wait_for(lambda: browser.once("GET", "/v1/session").status == 401, 30, "the web session ends")
-        self.c.command(1, "identity-provider", "rm", "corp")
+        self.c.command(1, "identity-provider", "rm", "corp", "--remove-last-admin")
         self.define()
         self.assert_denied(self.laptop.run("vm", "ls"), "log in again")
 

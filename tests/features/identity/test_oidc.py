@@ -65,13 +65,13 @@ class OidcCase(harness.ClusterCase):
         """Returns when @nodes offer the provider. On the shared single node, it is removed after the case."""
         self.change(name, text, **fields)
         if self.nodes == 1:
-            self.addCleanup(self.c.command, 1, "identity-provider", "rm", name)
+            self.addCleanup(self.c.command, 1, "identity-provider", "rm", name, "--remove-last-admin")
         for i in nodes:
             self.wait(lambda i=i: self.listed(i).get(name, {}).get("token_endpoint"), "n%d has the keys" % i)
 
     def change(self, name, text=None, **fields):
         """Node 1 has applied the change when this returns."""
-        self.c.apply(1, text or self.idp.provider(name, **{"rules": RULES, **fields}))
+        self.c.apply(1, text or self.idp.provider(name, **{"rules": RULES, **fields}), True, "--remove-last-admin")
 
     def listed(self, i=1):
         client = web.Client(self.c.node(i))
@@ -287,7 +287,7 @@ class Logins(OidcCase):
         self.refused("not a signed JWT", provider="corp", id_token="opaque")
 
     def test_misconfiguration(self):
-        self.addCleanup(self.c.command, 1, "identity-provider", "rm", "wrong")
+        self.addCleanup(self.c.command, 1, "identity-provider", "rm", "wrong", "--remove-last-admin")
         valid = json.loads(self.idp.provider("wrong").removeprefix("---\n"))
         for text, fields in (("exactly the same", {"oidc": {**valid["oidc"], "issuer": self.idp.issuer + "/"}}),
                              ("provider's field ca", {"ca": ""})):
@@ -339,7 +339,7 @@ class Logins(OidcCase):
                              ("has changed", {"oidc": {"user-claim": "sub"}})):
             self.change("corp", **fields)
             self.assertIn(text, anna.once("GET", "/v1/status").error["text"])
-        self.c.command(1, "identity-provider", "rm", "corp")
+        self.c.command(1, "identity-provider", "rm", "corp", "--remove-last-admin")
         self.assertIn("removed", anna.once("GET", "/v1/status").error["text"])
         self.wait(lambda: not os.path.exists(self.c.node(1).dir + "/identity/corp.cache"), "its cache is removed")
         self.define("corp", session_lifetime="1s")

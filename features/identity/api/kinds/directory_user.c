@@ -13,9 +13,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 {
 	bool is_sid = strncmp(name, "S-1-", 4) == 0 && !name[1 + strspn(name + 1, "-0123456789")];
 
-	pack_map(p);
 	accounts_pack_status(api, resource_key(directory_user_kind.name, name), is_sid ? NULL : "not-a-sid", p);
-	pack_end(p);
 }
 
 const struct kind_ops directory_user_ops = {.kind = &directory_user_kind,
@@ -24,4 +22,5 @@ const struct kind_ops directory_user_ops = {.kind = &directory_user_kind,
 					    .outlasts_grant = true,
 					    .gives_access = true,
 					    .keeps_status = true,
-					    .status = status};
+					    .status = status,
+					    .status_result = &directory_user_status_result};

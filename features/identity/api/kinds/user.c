@@ -5,6 +5,9 @@
 #include "features/identity/api/feature.h"
 #include "features/identity/api/token_expiry.h"
 #include "features/identity/api/users.h"
+#include "agent/api/apply/apply_volume.h"
+#include "base/features.h"
+#include "features/identity/api/people.h"
 
 #include <string.h>
 
@@ -22,17 +25,20 @@ static void status(struct api *api, const char *name, struct pack *p)
 	struct user_spec user = {0};
 
 	(void)kind_load(api, &user_ops, name, &user);
-	pack_map(p);
 	accounts_pack_status(api, resource_key(user_kind.name, name),
 			     user.disabled            ? "disabled"
 			     : !user.password_hash[0] ? "no-password"
 						      : NULL,
 			     p);
-	pack_end(p);
 }
 
+/* Enabling ends the credentials too, because a user who was disabled below this level still has them. */
 static void accompany(const struct plan *plan, struct change *c)
 {
+	const struct user_spec *old = plan->old, *user = plan->spec;
+
+	if (old && old->disabled != user->disabled && store_level(plan->api->store) >= FEATURE_ENDED_LOGINS)
+		people_end_credentials(plan->api, plan->name, c, plan->places->effects);
 	user_certificates_follow(plan, c);
 	accounts_follow_user(plan, c);
 }
@@ -47,6 +53,7 @@ const struct kind_ops user_ops = {.kind = &user_kind,
 				  .release = user_certificates_release,
 				  .deletion_effects = user_certificates_effects,
 				  .status = status,
+				  .status_result = &user_status_result,
 				  .amend_yaml = amend_yaml};
 
 const struct kind_ops user_token_ops = {.kind = &user_token_kind,
@@ -56,4 +63,5 @@ const struct kind_ops user_token_ops = {.kind = &user_token_kind,
 					.gives_access = true,
 					.keeps_status = true,
 					.status = token_expiry_status,
-					.deleted_with = "user"};
+					.status_result = &token_status_result,
+					.deleted_with = KIND_ANY};

@@ -6,6 +6,8 @@
 #include "features/sets/api/feature.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
+#include "agent/api/requests/scope.h"
+#include "proto/resource/variables.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -218,6 +220,14 @@ void vm_sets_find_alerts(struct trouble_list *l)
 	}
 }
 
+static void redact(struct api *api, void *spec)
+{
+	struct vm_set_spec *set = spec;
+
+	if (!scope_shows_variables(api, api->caller, VM_SET_KIND, set->name))
+		variables_hide(&set->template.container);
+}
+
 const struct kind_ops vm_set_ops = {
 	.kind = &vm_set_kind,
 	.rebuild_stage = STAGE_CONTROLLERS,
@@ -234,6 +244,7 @@ const struct kind_ops vm_set_ops = {
 	.status = pack_status,
 	.status_result = &status_result,
 	.readiness = judge,
+	.redact = redact,
 	.check_delete = check_delete,
 	.deletion_effects = add_effects,
 };

@@ -193,7 +193,7 @@ function isSetAside(node: ClusterNode): boolean {
 const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'set_aside', 'take_back', 'reboot', 'shutdown', 'sleep', 'wake', 'fence_ack', 'remove'], job: ['cancel'] };
 
 /** Guest streams and enrolment have their own views. */
-const HIDDEN = ['show', 'console', 'screen', 'agent', 'call', 'set_totp'];
+const HIDDEN = ['show', 'console', 'screen', 'agent', 'call', 'set_totp', 'grant'];
 
 /** Parameters that the address or the server supplies. */
 const IMPLICIT = ['name', 'stale', 'session', 'num'];

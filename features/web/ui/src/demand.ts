@@ -3,6 +3,7 @@
 import { messageOf } from './api';
 import { Child, redraw } from './dom';
 import { Page } from './route';
+import { hasOnlyConsoles } from './state';
 import { Status } from './types';
 import { button, empty, note } from './widgets';
 import type * as Exports from './wizards/wizards';
@@ -50,6 +51,9 @@ export function deferredPage(open: (all: Library) => Page): Page {
   return {
     get title(): string {
       return current()?.title ?? '';
+    },
+    get isBare(): boolean {
+      return hasOnlyConsoles() || !!current()?.isBare;
     },
     view: (status: Status): Child => whenLoaded(() => current()?.view(status)),
     isDirty: () => !!page?.isDirty?.(),

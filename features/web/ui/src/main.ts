@@ -12,7 +12,7 @@ import { setTheme } from './preferences';
 import { Page, segmentsOf } from './route';
 import { openSearch } from './search';
 import { connectingView, documentTitle, shell } from './shell';
-import { resume, state } from './state';
+import { hasOnlyConsoles, resume, state } from './state';
 import { requiredEnrolmentView } from './two-factor';
 import { hasOpenWizard, wizardsView } from './wizards';
 
@@ -53,10 +53,11 @@ function view(): Child {
     return requiredEnrolmentView();
   }
   if (!session || !status || isReloading) return connectingView();
-  if (pageRole !== session.role && !page?.isDirty?.()) closePage();
+  const role = hasOnlyConsoles() ? 'console' : session.role;
+  if (pageRole !== role && !page?.isDirty?.()) closePage();
   if (!page) {
     pagesOpened++;
-    pageRole = session.role;
+    pageRole = role;
     page = openPage(segmentsOf(address));
   }
   document.title = documentTitle(page.title, status);
@@ -87,7 +88,7 @@ addEventListener('beforeunload', event => {
 });
 addEventListener('keydown', event => {
   const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, select, dialog, .console .host');
-  if (event.key !== '/' || event.ctrlKey || event.metaKey || isTyping || !state.session) return;
+  if (event.key !== '/' || event.ctrlKey || event.metaKey || isTyping || !state.session || hasOnlyConsoles()) return;
   event.preventDefault();
   openSearch();
 });

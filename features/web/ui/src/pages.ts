@@ -13,7 +13,7 @@ import { sitePage } from './pages/site';
 import { consolePage, vmPage, vmsPage } from './pages/vms';
 import { volumePage, volumesPage } from './pages/volumes';
 import { NEW, Page } from './route';
-import { state } from './state';
+import { hasOnlyConsoles, state } from './state';
 import { Kind } from './types';
 import { notFound } from './widgets';
 
@@ -36,7 +36,8 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
 const FIXED = new Map<string, (name: string, tab: string) => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['events', eventsPage], ['apply', applyPage],
   ['incidents', later(all => all.incidentsPage)], ['availability', later(all => all.availabilityPage)], ['failovers', later(all => all.failoversPage)],
-  ['stacks', later(all => all.stacksPage)], ['console', consolePage], ['silences', later(all => all.silencesPage)],
+  ['stacks', later(all => all.stacksPage)], ['console', consolePage], ['granted', later(all => all.grantedPage)],
+  ['silences', later(all => all.silencesPage)],
   ['fleet', fleetPage], ['fleet-availability', fleetAvailabilityPage],
   ['jobs', later(all => all.tasksPage)], ['planning', later(all => all.planningPage)], ['power', later(all => all.powerPage)],
   ['backups', later(all => all.backupsPage)], ['repositories', later(all => all.repositoriesPage)], ['audit', later(all => all.auditPage)],
@@ -56,6 +57,7 @@ function pageOfKind(kind: Kind, name: string, tab: string): Page {
 }
 
 export function openPage([section = '', name = '', tab = '']: string[]): Page {
+  if (hasOnlyConsoles()) return deferredPage(all => all.grantedPage(name, tab));
   const kind = state.kinds.find(candidate => candidate.path === section);
   if (kind) return pageOfKind(kind, name, tab);
   if (section === 'nodes' && name) return deferredPage(all => all.nodePage(name, tab));

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The session, and the cluster's status and events as the watch stream delivers them. A site behind a hub is polled instead.
+// The session, and the cluster's status and events as the watch stream delivers them. A site behind a hub is polled instead,
+// and so is the status for the role console.
 import { ApiError, call, messageOf, path, site, socketUrl, whenUnauthorized } from './api';
 import { redraw } from './dom';
 import { preference, setPreference } from './preferences';
@@ -20,7 +21,11 @@ const ROLES_MS = 30e3;
 export const EVENTS_MAX = 1000;
 
 /** Only a local user's session has `totp`. With `required`, it can do nothing but set that up; likewise with `must_change_password`. */
-type Login = Session & { totp?: 'on' | 'off' | 'required'; idle_timeout_sec?: number; must_change_password?: boolean; password_rule?: string };
+type Login = Session & {
+  totp?: 'on' | 'off' | 'required'; idle_timeout_sec?: number; must_change_password?: boolean; password_rule?: string;
+  /** The VMs for which the user has the role console. */
+  consoles?: string[];
+};
 
 function isRestricted(session: Login): boolean {
   return session.totp === 'required' || !!session.must_change_password;
@@ -63,6 +68,11 @@ export function hasRole(role: Role, orInProject = false): boolean {
 /** The user has roles only in projects. */
 export function isMember(): boolean {
   return state.session?.role === 'member';
+}
+
+/** The user has no role but console, which reads the status of its VMs and nothing else. */
+export function hasOnlyConsoles(): boolean {
+  return !!state.session?.consoles && !hasRole('viewer', true);
 }
 
 export function canRead({ roles }: Kind): boolean {
@@ -154,7 +164,9 @@ function refreshRoles(events: ClusterEvent[] = []): void {
   rolesReadAt = Date.now();
   loadSession().then(session => {
     if (!state.session || JSON.stringify(session) === JSON.stringify(state.session)) return;
+    const wasPolled = hasOnlyConsoles();
     state.session = session;
+    if (wasPolled !== hasOnlyConsoles()) watch();
     invalidate();
   }, () => undefined); // the WebSocket notices a lost connection
 }
@@ -174,7 +186,7 @@ async function pollSite(): Promise<void> {
   const options = { isUnrepeatable: true, timeoutMs: GIVE_UP_MS };
   try {
     const [status, { events }] = await Promise.all([call<Status>('GET', path('status'), options),
-      call<Frame>('GET', `${path('events')}?stale=true&after=${after}&limit=${eventsWanted}`, options)]);
+      hasOnlyConsoles() ? {} as Frame : call<Frame>('GET', `${path('events')}?stale=true&after=${after}&limit=${eventsWanted}`, options)]);
     if (own !== connection) return;
     receive({ status, events: events?.length ? events : undefined });
   } catch (error) {
@@ -192,7 +204,7 @@ function pollSiteSoon(): void {
 
 function watch(): void {
   disconnect();
-  if (site) return void pollSite();
+  if (site || hasOnlyConsoles()) return void pollSite();
   socket = new WebSocket(socketUrl('watch'));
   socket.onopen = loadEvents;
   socket.onmessage = ({ data }: MessageEvent<string>) => {

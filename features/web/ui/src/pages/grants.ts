@@ -2,11 +2,13 @@
 // Time-limited roles.
 import { canWrite, deleteButton } from '../actions';
 import { call, path } from '../api';
-import { withLocalTimes } from '../format';
+import { showOnce, STAY_OPEN, toast } from '../dialog';
+import { h } from '../dom';
+import { moment, withLocalTimes } from '../format';
 import { askFor } from '../prompt';
 import { namesOf } from '../query';
 import { Page } from '../route';
-import { invalidate } from '../state';
+import { invalidate, state } from '../state';
 import { Doc, Kind, Schema } from '../types';
 import { changeButton, heading, soft } from '../widgets';
 import { resourceTable } from './resources';
@@ -29,12 +31,35 @@ function documentOf({ holder, duration, ...fields }: Doc): Doc {
   return { kind: 'role-grant', name: `${stem}-${suffix}`, expires, ...fields };
 }
 
+/** The server creates the login of a user who has none. */
+async function submitConsole({ user, vm, duration, reason }: Doc): Promise<unknown> {
+  const json = { name: user, vm, reason, expires_sec: (DURATIONS[String(duration)] ?? 0) * 60 };
+  const { password, expires } = await call<{ password?: string; expires: string }>('POST', path('rpc', 'user.grant'), { json, isUnrepeatable: true });
+  invalidate();
+  if (!password) return toast(`User ${user} has the console of ${vm} until ${moment(expires)}, with the existing password.`);
+  showOnce(`Password of ${user}`, password, h('p', {}, `The user ${user} can log in to this web UI until ${moment(expires)}, and is then deleted.`));
+  return STAY_OPEN;
+}
+
+export function grantConsole(vm: string): void {
+  askFor({
+    title: `Grant console: ${vm}`, about: ['vm', vm], confirm: 'Grant', initial: { duration: '4 hours' }, required: ['user', 'duration'],
+    text: () => soft('The user gets the screen, the serial console and the power of this VM, and nothing else.'),
+    fields: () => ({
+      user: { description: 'a local user, or a new name for a temporary login' },
+      duration: { enum: Object.keys(DURATIONS) },
+      reason: { description: 'for the audit trail' },
+    }),
+    submit: values => submitConsole({ ...values, vm }),
+  });
+}
+
 function grant(kind: Kind): void {
   const field = (name: string): Schema | false => kind.schema.properties?.[name] ?? false;
   askFor({
     title: 'Grant a role', confirm: 'Grant',
     initial: { holder: 'local user', role: 'operator', duration: '1 hour' },
-    required: ['holder', 'provider', ...Object.values(HOLDERS), 'role', 'duration', 'reason'],
+    required: ['holder', 'provider', ...Object.values(HOLDERS), 'role', 'vm', 'duration', 'reason'],
     text: () => soft('The role also applies to open sessions, and ends automatically.'),
     fields: values => {
       const holder = holderField(values.holder);
@@ -43,7 +68,8 @@ function grant(kind: Kind): void {
         provider: holder !== 'user' && field('provider'),
         [holder]: field(holder),
         role: field('role'),
-        'in-project': field('in-project'),
+        vm: values.role === 'console' && { enum: state.status?.vms.map(vm => vm.name) ?? [] },
+        'in-project': values.role !== 'console' && field('in-project'),
         duration: { enum: Object.keys(DURATIONS) },
         reason: field('reason'),
       };
@@ -69,7 +95,7 @@ export function grantsPage(kind: Kind): Page {
         { title: 'Holder', cell: ({ spec }) => holderOf(spec), value: ({ spec }) => holderOf(spec), class: 'text' },
         {
           title: 'Role', value: ({ spec }) => String(spec.role),
-          cell: ({ spec }) => [String(spec.role), !!spec['in-project'] && soft(` in ${spec['in-project']}`)],
+          cell: ({ spec }) => [String(spec.role), !!spec['in-project'] && soft(` in ${spec['in-project']}`), !!spec.vm && soft(` of ${spec.vm}`)],
         },
         { title: 'Expires', cell: ({ spec }) => withLocalTimes(String(spec.expires)), value: ({ spec }) => String(spec.expires) },
         { title: 'Reason', cell: ({ spec }) => String(spec.reason), value: ({ spec }) => String(spec.reason), class: 'wide text' },

@@ -2,10 +2,14 @@
 // The actions on one VM, and on a selection: the frequent ones as buttons, and the others in the menus Power and More.
 import { actionButtons, actionNames, canWrite } from '../actions';
 import { backUpAll, clone, snapshotAll } from '../backup/operations';
+import { messageOf } from '../api';
+import { loadLibrary } from '../demand';
+import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { actionMenu } from '../dropdown';
 import { maintenanceButton } from '../maintenance';
-import { pageOf } from '../route';
+import { href, pageOf } from '../route';
+import { hasRole, state } from '../state';
 import { Vm } from '../types';
 import { changeButton, icon } from '../widgets';
 import { label, makeTemplate, rename, volumesOf } from './operations';
@@ -47,9 +51,12 @@ export function vmActions(vm: Vm, showsConsole: boolean): Child {
   const { name, deleting } = vm, hasDisks = !deleting && volumesOf(vm).length > 0;
   return [
     vm.state !== 'stopped' && canWrite('vm') && !showsConsole && h('a.button.primary', { href: pageOf('vm', name, consoleTab(vm)) }, icon('vms'), 'Console'),
+    state.session?.consoles?.includes(name) && h('a.button', { href: href('granted', name) }, 'Console and power'),
     actionButtons('vm', [vm], 'start', { class: vm.state === 'stopped' && 'primary' }),
     menus([vm], saveButtons([vm]), [
       offer('Clone', hasDisks, () => clone(name)), offer('Make a template', hasDisks && !vm.container?.image, () => makeTemplate(vm)),
+      offer('Grant console', !deleting && hasRole('admin'),
+        () => loadLibrary().then(all => all.grantConsole(name), error => toast(messageOf(error), true))),
       offer('Rename', !deleting && actionNames('vm').includes('rename'), () => rename(vm))]),
   ];
 }

@@ -60,7 +60,7 @@ export function containerSource(typed: Answers): Source {
       yield {
         name: 'env', label: 'Environment variables', type: 'lines', example: 'TZ=Europe/Berlin', isOptional: true, isExact: true,
         about: /^container\.env(\.|$)/,
-        help: 'One per line. Viewers can read them, so put passwords in secrets.',
+        help: 'One per line. Operators can read them, so put passwords in secrets.',
       };
       if (hasRole('admin', true)) yield* secretQuestions(answers, typed);
       yield {
