@@ -8,6 +8,17 @@ export type Abandonment = {
   volumes: StrandedVolume[];
 };
 
+export type Access = {
+  name: string;
+  by: 'password' | 'user-token' | 'login' | 'web-session' | 'certificate' | 'role-grant' | 'identity-provider';
+  id: string | null; roles: string; expires: string | null; last_used: string | null; subject: string | null;
+  alias: string | null; source: string | null;
+};
+
+export type AccessList = {
+  access: Access[]; outdated?: boolean;
+};
+
 export type Advice = {
   kind: 'vm' | 'volume' | 'image'; name: string; finding: 'idle' | 'oversized' | 'starved' | 'unused'; reason: string;
   command: string;
@@ -113,6 +124,14 @@ export type ClearedDiskErrors = {
   cleared: number; outdated?: boolean;
 };
 
+export type CliLogin = {
+  id: string; user: string; source: string; created: string; expires: string; last_used: string;
+};
+
+export type CliLogins = {
+  fingerprint: string; addresses: string[]; logins: CliLogin[]; outdated?: boolean;
+};
+
 export type ComplianceResult = {
   kind: string; name: string; project: string | null; result: 'passed' | 'violated' | 'exempted' | 'unchecked';
   evidence: string; skipped_disks?: string[]; exempt_until: string | null; exemption_reason: string | null;
@@ -139,6 +158,16 @@ export type DeletedVolume = {
   name: string; size: number; erase: boolean;
 };
 
+export type DirectoryAccount = {
+  name: string; user?: string;
+};
+
+export type DirectoryUserStatus = {
+  user: string | null; totp: boolean;
+  state: 'active' | 'locked' | 'inactive' | 'must-change' | 'unchecked' | 'disabled' | 'no-password' | 'not-a-sid';
+  last_login: string | null; locked_until: string | null;
+};
+
 export type DiskChange = {
   pool: string; disk: string; state: 'running' | 'done' | 'failed'; error: string | null; outdated?: boolean;
 };
@@ -159,6 +188,10 @@ export type DocumentList = {
   documents: Document[]; next: string | null; outdated?: boolean;
 };
 
+export type DomainController = {
+  url: string; state: 'ready' | 'checking' | 'failing'; error: string | null;
+};
+
 export type Drill = {
   passed: string; restore_ms: number; boot_ms: number; goal_ms: number;
 };
@@ -166,7 +199,7 @@ export type Drill = {
 export type DroppedPacket = {
   nic: number; network: string; age_seconds: number; direction: string; protocol: string | null; source: string;
   destination: string | null; port: number | null;
-  reason: 'rule' | 'no-rule' | 'priority-tag' | 'mac' | 'vlan' | 'address' | 'foreign-address' | 'bandwidth';
+  reason: 'rule' | 'no-rule' | 'priority-tag' | 'mac' | 'vlan' | 'address' | 'foreign-address' | 'bandwidth' | 'trusts-node';
   rule: number | null; text: string;
 };
 
@@ -321,6 +354,11 @@ export type HostUpdateStatus = {
   target: string | null; remaining: string[]; error: string | null; next_run: string | null; left_out: string | null;
 };
 
+export type IdentityProviderStatus = {
+  type?: 'oidc' | 'ldap'; state?: 'ready' | 'checking' | 'failing' | 'disabled'; node?: string; error?: string | null;
+  keys?: number; keys_fetched?: string | null; device_flow?: boolean; controllers?: DomainController[];
+};
+
 export type ImageSourceStatus = {
   state: 'ready' | 'pending' | 'downloading' | 'failed'; job: string | null; error?: string | null;
   reason?: string | null;
@@ -409,6 +447,18 @@ export type KeptReplicaList = {
 export type LoadBalancerStatus = {
   state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
   up: number; down: number; backends: ServiceTarget[];
+};
+
+export type LoginIndex = {
+  index: number;
+};
+
+export type LoginLink = {
+  code: string; expires: string; outdated?: boolean;
+};
+
+export type LoginRevocation = {
+  revoked: number; sessions: number; tokens: number; namesake?: string; people: RevokedPerson[];
 };
 
 export type MaintenanceWindowStatus = {
@@ -676,6 +726,10 @@ export type RestartedVm = {
   vm: string; reason: string;
 };
 
+export type RevokedPerson = {
+  user: string; subject: string | null;
+};
+
 export type ScanReport = {
   enabled: boolean; scanned: string | null; systems: ScannedSystem[]; outdated?: boolean;
 };
@@ -758,6 +812,10 @@ export type TaskList = {
   active: number; tasks: Task[]; outdated?: boolean;
 };
 
+export type TotpOffer = {
+  secret: string; uri: string; qr: string[]; outdated?: boolean;
+};
+
 export type Trend = {
   weekly: boolean; trend_per_day: number | null; expected: (number | null)[]; limit_in_hours: number | null;
   high: (number | null)[]; limit_earliest_in_hours: number | null; low: (number | null)[]; error: number | null;
@@ -794,6 +852,21 @@ export type UsageGroup = {
 export type UsageReport = {
   since: string; before: string; label: string | null; currency: string | null; availability_target: number;
   days: UsageDay[]; measured_hours: number; groups: UsageGroup[]; total: UsageFigures; outdated?: boolean;
+};
+
+export type UserCredential = {
+  user: string; role: string; project: string | null; token?: string; id?: string; expires?: string; code?: string;
+  vm?: string; password?: string; addresses?: string[]; outdated?: boolean;
+};
+
+export type UserStatus = {
+  totp: boolean;
+  state: 'active' | 'locked' | 'inactive' | 'must-change' | 'unchecked' | 'disabled' | 'no-password' | 'not-a-sid';
+  last_login: string | null; locked_until: string | null;
+};
+
+export type UserTokenStatus = {
+  valid_until: string;
 };
 
 export type VmInside = {
@@ -864,7 +937,7 @@ export type WitnessVersion = {
 };
 
 export interface Results {
-  'access.list': Record<string, never>; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
+  'access.list': AccessList; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
   'alert.unsilence': Record<string, never>; 'api.describe': Record<string, never>; 'apply': Changes;
   'audit.list': Record<string, never>; 'audit.verify': Record<string, never>;
   'availability.report': AvailabilityReport; 'backup-target.test': TargetTest; 'backup.adopt': SnapshotAdoption;
@@ -878,35 +951,35 @@ export interface Results {
   'cert.record': Record<string, never>; 'cert.revoke': Record<string, never>; 'cert.rotate_ca': Record<string, never>;
   'compliance.assess': Assessment; 'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList;
   'compliance.scan': JobId; 'compliance.summary': ComplianceSummary; 'compliance.vulnerabilities': ScanReport;
-  'delete': Record<string, never>; 'directory-user.reset': Record<string, never>;
-  'directory-user.unlock': Record<string, never>; 'disk.close': Record<string, never>;
-  'disk.io': Record<string, never>; 'disk.open': Record<string, never>; 'disk.status': Record<string, never>;
-  'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun; 'dry_run.backup.adopt': DryRun;
-  'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun;
-  'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun;
-  'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun;
-  'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun;
-  'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun;
-  'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun;
-  'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
-  'dry_run.encryption.rewrap': DryRun; 'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun;
-  'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun;
-  'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun;
-  'dry_run.image.install': DryRun; 'dry_run.image.rm': DryRun; 'dry_run.incident.annotate': DryRun;
-  'dry_run.job.cancel': DryRun; 'dry_run.login.revoke': DryRun; 'dry_run.node.abandon': DryRun;
-  'dry_run.node.clear_disk_errors': DryRun; 'dry_run.node.create_pool': DryRun; 'dry_run.node.discard_kept': DryRun;
-  'dry_run.node.drain': DryRun; 'dry_run.node.evacuate': DryRun; 'dry_run.node.fence_ack': DryRun;
-  'dry_run.node.mount_pool': DryRun; 'dry_run.node.reboot': DryRun; 'dry_run.node.remove': DryRun;
-  'dry_run.node.set_aside': DryRun; 'dry_run.node.shutdown': DryRun; 'dry_run.node.sleep': DryRun;
-  'dry_run.node.take_back': DryRun; 'dry_run.node.wake': DryRun; 'dry_run.patch-plan.cancel': DryRun;
-  'dry_run.pool.import': DryRun; 'dry_run.site.cancel_reboot': DryRun; 'dry_run.site.end_test': DryRun;
-  'dry_run.site.failover': DryRun; 'dry_run.site.handover': DryRun; 'dry_run.site.reboot': DryRun;
-  'dry_run.site.rebuild': DryRun; 'dry_run.site.resume': DryRun; 'dry_run.site.shutdown': DryRun;
-  'dry_run.site.sync': DryRun; 'dry_run.site.test': DryRun; 'dry_run.timing.set': DryRun;
-  'dry_run.token.create': DryRun; 'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun;
-  'dry_run.user.unlock': DryRun; 'dry_run.vm-set.drained': DryRun; 'dry_run.vm.cancel_move': DryRun;
-  'dry_run.vm.encrypt': DryRun; 'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun;
-  'dry_run.vm.move': DryRun; 'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
+  'delete': Record<string, never>; 'directory-user.reset': DirectoryAccount;
+  'directory-user.unlock': DirectoryAccount; 'disk.close': Record<string, never>; 'disk.io': Record<string, never>;
+  'disk.open': Record<string, never>; 'disk.status': Record<string, never>; 'dry_run.alert.silence': DryRun;
+  'dry_run.alert.unsilence': DryRun; 'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun;
+  'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun;
+  'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun; 'dry_run.backup.prune': DryRun;
+  'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun; 'dry_run.backup.rollback': DryRun;
+  'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun; 'dry_run.cert.pin': DryRun;
+  'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun; 'dry_run.cert.rotate_ca': DryRun;
+  'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun; 'dry_run.directory-user.reset': DryRun;
+  'dry_run.directory-user.unlock': DryRun; 'dry_run.encryption.rewrap': DryRun;
+  'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun; 'dry_run.fleet-site.token': DryRun;
+  'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun; 'dry_run.image.capture': DryRun;
+  'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun; 'dry_run.image.install': DryRun;
+  'dry_run.image.rm': DryRun; 'dry_run.incident.annotate': DryRun; 'dry_run.job.cancel': DryRun;
+  'dry_run.login.revoke': DryRun; 'dry_run.node.abandon': DryRun; 'dry_run.node.clear_disk_errors': DryRun;
+  'dry_run.node.create_pool': DryRun; 'dry_run.node.discard_kept': DryRun; 'dry_run.node.drain': DryRun;
+  'dry_run.node.evacuate': DryRun; 'dry_run.node.fence_ack': DryRun; 'dry_run.node.mount_pool': DryRun;
+  'dry_run.node.reboot': DryRun; 'dry_run.node.remove': DryRun; 'dry_run.node.set_aside': DryRun;
+  'dry_run.node.shutdown': DryRun; 'dry_run.node.sleep': DryRun; 'dry_run.node.take_back': DryRun;
+  'dry_run.node.wake': DryRun; 'dry_run.patch-plan.cancel': DryRun; 'dry_run.pool.import': DryRun;
+  'dry_run.site.cancel_reboot': DryRun; 'dry_run.site.end_test': DryRun; 'dry_run.site.failover': DryRun;
+  'dry_run.site.handover': DryRun; 'dry_run.site.reboot': DryRun; 'dry_run.site.rebuild': DryRun;
+  'dry_run.site.resume': DryRun; 'dry_run.site.shutdown': DryRun; 'dry_run.site.sync': DryRun;
+  'dry_run.site.test': DryRun; 'dry_run.timing.set': DryRun; 'dry_run.token.create': DryRun;
+  'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun; 'dry_run.user.unlock': DryRun;
+  'dry_run.vm-set.drained': DryRun; 'dry_run.vm.cancel_move': DryRun; 'dry_run.vm.encrypt': DryRun;
+  'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun; 'dry_run.vm.move': DryRun;
+  'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
   'dry_run.vm.restart': DryRun; 'dry_run.vm.start': DryRun; 'dry_run.vm.stop': DryRun; 'dry_run.vm.undelete': DryRun;
   'dry_run.volume.attach': DryRun; 'dry_run.volume.detach': DryRun; 'dry_run.volume.encrypt': DryRun;
   'dry_run.volume.export': DryRun; 'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun;
@@ -921,8 +994,8 @@ export interface Results {
   'image.have': Record<string, never>; 'image.install': Record<string, never>; 'image.list': Record<string, never>;
   'image.rm': Record<string, never>; 'incident.annotate': Record<string, never>; 'incident.list': IncidentList;
   'incident.show': IncidentReport; 'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails;
-  'key-provider.test': Record<string, never>; 'login.end': Record<string, never>; 'login.list': Record<string, never>;
-  'login.revoke': Record<string, never>; 'metrics': MetricsText; 'metrics.history': MetricsHistory;
+  'key-provider.test': Record<string, never>; 'login.end': Record<string, never>; 'login.list': CliLogins;
+  'login.revoke': LoginRevocation; 'metrics': MetricsText; 'metrics.history': MetricsHistory;
   'metrics.top': MetricsTop; 'network.list': Record<string, never>; 'node.abandon': Abandonment;
   'node.address': Record<string, never>; 'node.block_devices': BlockDeviceList;
   'node.check_updates': Record<string, never>; 'node.clear_disk_errors': ClearedDiskErrors;
@@ -948,20 +1021,20 @@ export interface Results {
   'site.vms': Record<string, never>; 'source.sync': Record<string, never>; 'stack.list': Record<string, never>;
   'status': Record<string, never>; 'task.list': TaskList; 'timing.set': Record<string, never>;
   'timing.show': Record<string, never>; 'token.create': Record<string, never>; 'token.seed': Record<string, never>;
-  'usage.report': UsageReport; 'user.activity': Record<string, never>; 'user.change_password': Record<string, never>;
-  'user.enrol_totp': Record<string, never>; 'user.new_totp': Record<string, never>;
-  'user.password': Record<string, never>; 'user.remove_totp': Record<string, never>;
-  'user.reset_totp': Record<string, never>; 'user.set_totp': Record<string, never>;
-  'user.token': Record<string, never>; 'user.unlock': Record<string, never>; 'vm-set.drained': Record<string, never>;
-  'vm.agent': Record<string, never>; 'vm.cancel_move': Record<string, never>; 'vm.console': Record<string, never>;
-  'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList; 'vm.encrypt': Record<string, never>; 'vm.erase': Impact;
-  'vm.explain': Record<string, never>; 'vm.files': Record<string, never>; 'vm.inside': VmInside;
-  'vm.isolate': Record<string, never>; 'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>;
-  'vm.list': Record<string, never>; 'vm.move': Record<string, never>; 'vm.patch': PatchRun;
-  'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>; 'vm.rename': Record<string, never>;
-  'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>; 'vm.screen': Record<string, never>;
-  'vm.show': Record<string, never>; 'vm.start': VmStarted; 'vm.stop': Record<string, never>;
-  'vm.undelete': VmUndeleted; 'volume.attach': Record<string, never>; 'volume.detach': Record<string, never>;
+  'usage.report': UsageReport; 'user.activity': Record<string, never>; 'user.change_password': UserCredential;
+  'user.enrol_totp': UserCredential; 'user.grant': UserCredential; 'user.new_totp': TotpOffer;
+  'user.password': UserCredential; 'user.remove_totp': UserCredential; 'user.reset_totp': UserCredential;
+  'user.set_totp': UserCredential; 'user.token': UserCredential; 'user.unlock': Record<string, never>;
+  'vm-set.drained': Record<string, never>; 'vm.agent': Record<string, never>; 'vm.cancel_move': Record<string, never>;
+  'vm.console': Record<string, never>; 'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList;
+  'vm.encrypt': Record<string, never>; 'vm.erase': Impact; 'vm.explain': Record<string, never>;
+  'vm.files': Record<string, never>; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
+  'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>; 'vm.list': Record<string, never>;
+  'vm.move': Record<string, never>; 'vm.patch': PatchRun; 'vm.reach': ReachDiagnosis;
+  'vm.reconnect': Record<string, never>; 'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>;
+  'vm.restart': Record<string, never>; 'vm.screen': Record<string, never>; 'vm.show': Record<string, never>;
+  'vm.start': VmStarted; 'vm.stop': Record<string, never>; 'vm.undelete': VmUndeleted;
+  'volume.attach': Record<string, never>; 'volume.detach': Record<string, never>;
   'volume.encrypt': Record<string, never>; 'volume.export': Record<string, never>;
   'volume.force': Record<string, never>; 'volume.list': Record<string, never>; 'volume.set_aside': VolumeSetAside;
   'volume.show': Record<string, never>; 'volume.unexport': Record<string, never>;
