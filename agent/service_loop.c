@@ -55,6 +55,7 @@ static bool work_step(struct service *s)
 	FEATURES_WITH (step)
 		has_more |= (*f)->step(api);
 	standby_checks_step(api);
+	removals_step(api, &s->removals);
 	alerts_step(s->alerts);
 	jobs_step(api->jobs);
 	return has_more;

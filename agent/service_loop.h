@@ -4,6 +4,7 @@
 #define KEDGE_AGENT_SERVICE_LOOP_H
 
 #include "agent/agent.h"
+#include "agent/api/cluster/removals.h"
 
 #include <pthread.h>
 
@@ -33,6 +34,7 @@ struct service {
 	usec_t active_at, resumed_at; /* when the loop last ran, and last did so after a stall */
 	struct api api;
 	struct alerts *alerts;
+	struct removals removals;
 	struct memory_gap gap;
 	struct refusals refusals;
 	struct core_status status;

@@ -301,7 +301,6 @@ int command_node_address(const struct args *args, struct err *e);
 int command_node_remove(const struct args *args, struct err *e);
 int command_recover(const struct args *args, struct err *e);
 int command_node_drain(const struct args *args, struct err *e);
-int drain_for_removal(const struct args *args, struct err *e);
 int command_node_undrain(const struct args *args, struct err *e);
 int command_volume_resync(const struct args *args, struct err *e);
 int command_volume_verify(const struct args *args, struct err *e);

@@ -91,7 +91,7 @@ const struct command core_commands[] = {
 	 command_node_undrain},
 	{"node remove", "NODE [--yes] [--cancel] [--dry-run]", "remove a node from the cluster",
 	 "A running node is emptied first: its replicas and images are rebuilt on other nodes, and it is\n"
-	 "drained. If you interrupt this, run the command again, or keep the node with --cancel.\n"
+	 "drained. The cluster continues if you interrupt the command; keep the node with --cancel.\n"
 	 "A dead node's replicas are discarded and rebuilt afterwards. That is refused while a VM is placed\n"
 	 "on the node, if it has the only copy of any data, or if the remaining nodes would have no quorum.\n"
 	 "To reuse the machine, run kedge node reset on it and join again.",
@@ -151,7 +151,8 @@ const struct command core_commands[] = {
 	 command_vm_show},
 	{"vm create",
 	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--size small] [--memory 1GiB] [--vcpus N] "
-	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [FIELD=VALUE...] [--dry-run] [--wait]",
+	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [--leftover-disks reuse|set-aside] "
+	 "[FIELD=VALUE...] [--dry-run] [--wait]",
 	 "create a VM from an image or an installer ISO",
 	 "  kedge image add debian-13\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
@@ -160,10 +161,10 @@ const struct command core_commands[] = {
 	 "  kedge vm create office --windows --cdrom windows --cdrom virtio --disk 80GiB\n"
 	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
 	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
-	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".\n"
+	 "a disk of 64GiB. The VM's node answers the installer's \"Press any key to boot from CD\".\n"
 	 "Other fields are given as for kedge vm set, such as ha.priority=200 or --firmware uefi.",
 	 "--image --cdrom --windows --disk --size --memory --vcpus --network --ssh-key --user --encrypt --dry-run "
-	 "--wait",
+	 "--leftover-disks --wait",
 	 MAY_LACK_REST, command_vm_create},
 	{"vm set", "NAME...|--label LABEL FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
@@ -179,7 +180,7 @@ const struct command core_commands[] = {
 	 "  kedge vm disk add web data --size 20GiB replicas=3\n"
 	 "  kedge vm disk add web old volume=books\n"
 	 "A detached disk remains as a volume. kedge explain vm.disks lists the fields.",
-	 "--size --dry-run --wait", MAY_LACK_REST, command_vm_disk},
+	 "--size --leftover-disks --dry-run --wait", MAY_LACK_REST, command_vm_disk},
 	{"vm nic", "add VM NETWORK [FIELD=VALUE...] | rm VM NETWORK|INDEX | ls VM [--dry-run] [--wait]",
 	 "add, remove or list NICs",
 	 "  kedge vm nic add web back address=10.1.0.5/24\n"
@@ -379,7 +380,7 @@ const struct command core_commands[] = {
 	 "  kedge simulate fail n1 n2\n"
 	 "Changes nothing. Write zone:NAME for a zone that has the name of a node.",
 	 "", MAY_LACK_REST, command_simulate_fail},
-	{"apply", "-f FILE|DIRECTORY|- [--merge] [--dry-run] [--wait]",
+	{"apply", "-f FILE|DIRECTORY|- [--merge] [--leftover-disks refuse|reuse|set-aside] [--dry-run] [--wait]",
 	 "create or update resources from a YAML file, atomically",
 	 "  kind: vm\n"
 	 "  name: till-7\n"
@@ -395,14 +396,16 @@ const struct command core_commands[] = {
 	 "longer listed is detached and remains as a volume. On a terminal, or with --wait, the command\n"
 	 "returns when the VMs are running. Ctrl-C stops waiting but does not undo the change.\n"
 	 "With --merge, existing resources keep the fields and disks that the file omits. Mappings are\n"
-	 "merged by key, disks by name, and other lists are replaced. An empty value removes a field.",
-	 "-f --merge --dry-run --wait", 0, command_apply},
+	 "merged by key, disks by name, and other lists are replaced. An empty value removes a field.\n"
+	 "A VM with an image or a CD-ROM is refused if a deleted VM has left disks under its name.\n"
+	 "--leftover-disks reuse attaches them with their data; set-aside renames them to NAME-oldN.",
+	 "-f --merge --leftover-disks --dry-run --wait", 0, command_apply},
 	{"validate", "-f FILE|DIRECTORY|-", "check resource files without a cluster",
 	 "A directory is read by the rules of a source. References, roles and capacity are checked\n"
 	 "only by kedge diff.",
 	 "-f", 0, command_validate},
-	{"diff", "-f FILE|DIRECTORY|-", "show what apply would change",
-	 "Exits with 0 (no changes), 2 (changes) or 1 (error).", "-f", 0, command_diff},
+	{"diff", "-f FILE|DIRECTORY|- [--leftover-disks reuse|set-aside]", "show what apply would change",
+	 "Exits with 0 (no changes), 2 (changes) or 1 (error).", "-f --leftover-disks", 0, command_diff},
 	{"list", "[KIND]", "list the resources of one kind (default: vm)", "Same as kedge KIND ls.", "--stale --label",
 	 1 | MAY_LACK_LAST, command_list},
 	{"get", "KIND [NAME]", "print resources as YAML",

@@ -41,6 +41,7 @@ set(KEDGE_FEATURES
   rename
   undelete
   templates
+  installer
   azure
   compose
   web

@@ -16,6 +16,7 @@
 #include "store/vms/rename.h"
 #include "store/vms/shutdown.h"
 #include "store/backups/site_report.h"
+#include "store/cluster/removal.h"
 #include "store/database/trial.h"
 #include "store/cluster/unreliable.h"
 #include "store/vms/deleted.h"
@@ -175,6 +176,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(token_replace)     \
 	X(node_replace)      \
 	X(node_leave)        \
+	X(node_removal)      \
 	X(node_sleep)        \
 	X(recover)           \
 	X(node_readmit)      \
@@ -421,31 +423,44 @@ void store_commit(struct store *s)
 	store_reads_begin(s);
 }
 
-/* With @only_quotas, other bodies are skipped and other refusals dropped. */
-static void try_entry(struct store *s, uint32_t n, const struct buf *bodies, bool only_quotas, struct store_result *ret)
+struct trial {
+	bool only_quotas;                      /* other bodies are skipped, and other refusals dropped */
+	int (*then)(void *ctx, struct err *e); /* optional: it is called before the bodies are undone */
+	void *ctx;
+	struct err *error;
+};
+
+/* Returns the result of @t->then. */
+static int try_entry(struct store *s, uint32_t n, const struct buf *bodies, const struct trial *t,
+		     struct store_result *ret)
 {
 	struct store_touched *touched = xcalloc(1, sizeof s->touched);
 	struct store_result other = {0};
 	uint8_t suspects[sizeof s->suspects];
 	struct store_project *usage = NULL; /* without it, each trial would add up all VMs again */
 	size_t n_usage = store_has_projects(s) ? store_projects(s, &usage) : 0;
+	int rc = 0;
 
 	*ret = (struct store_result){0};
 	memcpy(touched, s->touched, sizeof s->touched);
 	memcpy(suspects, &s->suspects, sizeof suspects);
 	begin(s);
-	s->entry = (struct store_entry){.index = s->applied + 1, .is_dry_run = only_quotas};
+	s->entry = (struct store_entry){.index = s->applied + 1, .is_dry_run = t->only_quotas};
 	s->actor = "";
 	CHECK(sql_run(&s->q, "SAVEPOINT command", "") == 0);
-	(void)apply_bodies(s, n, bodies->data, bodies->len, true, only_quotas ? &other : ret);
-	if (!only_quotas)
+	(void)apply_bodies(s, n, bodies->data, bodies->len, true, t->only_quotas ? &other : ret);
+	if (!t->only_quotas)
 		check_entry(s, ret);
 	else if (other.code == 0)
 		store_project_check_quotas(s, ret);
-	roll_back(s);
-	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
 	free(s->entry.usage_before);
 	s->entry = (struct store_entry){.index = s->applied};
+	if (t->then && ret->code == 0) {
+		memcpy(s->touched, touched, sizeof s->touched); /* no cache may take over the supposed rows */
+		rc = t->then(t->ctx, t->error);
+	}
+	roll_back(s);
+	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
 	s->actor = NULL;
 	memcpy(s->touched, touched, sizeof s->touched);
 	memcpy(&s->suspects, suspects, sizeof suspects);
@@ -453,17 +468,27 @@ static void try_entry(struct store *s, uint32_t n, const struct buf *bodies, boo
 	s->totals.n_usage = n_usage;
 	free(touched);
 	if (--s->uncommitted > 0)
-		return;
+		return rc;
 	CHECK(sql_run(&s->q, "ROLLBACK", "") == 0);
 	store_reads_begin(s);
+	return rc;
+}
+
+int store_suppose(struct store *s, uint32_t n, const struct buf *bodies, int (*then)(void *ctx, struct err *e),
+		  void *ctx, struct err *e)
+{
+	struct store_result r;
+	int rc = try_entry(s, n, bodies, &(struct trial){.then = then, .ctx = ctx, .error = e}, &r);
+
+	return r.code ? err_set(e, r.code, "%s", r.text) : rc;
 }
 
 void store_try(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
 {
-	try_entry(s, n, bodies, false, ret);
+	(void)try_entry(s, n, bodies, &(struct trial){0}, ret);
 }
 
 void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
 {
-	try_entry(s, n, bodies, true, ret);
+	(void)try_entry(s, n, bodies, &(struct trial){.only_quotas = true}, ret);
 }

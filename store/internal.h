@@ -94,6 +94,7 @@ extern const char *const store_hashed_18[];
 extern const char *const store_hashed_20[];
 extern const char *const store_hashed_21[];
 extern const char *const store_hashed_22[];
+extern const char *const store_hashed_23[];
 
 /* Every command; NULL after the last. */
 const struct message_type *store_command_type(size_t i);

@@ -14,6 +14,7 @@ const char store_schema[] =
 	/* Level 7: numbers that differ from the node's ID, nodes that are being emptied, tokens that replace a node. */
 	"CREATE TABLE IF NOT EXISTS node_numbers(node INTEGER PRIMARY KEY, number INTEGER NOT NULL);"
 	"CREATE TABLE IF NOT EXISTS leaving_nodes(node INTEGER PRIMARY KEY);"
+	"CREATE TABLE IF NOT EXISTS removals(node INTEGER PRIMARY KEY);" /* level 23 */
 	"CREATE TABLE IF NOT EXISTS replacements(token TEXT PRIMARY KEY, number INTEGER NOT NULL) WITHOUT ROWID;"
 	/* store/cluster/sleep.h (level 13). */
 	"CREATE TABLE IF NOT EXISTS sleeping_nodes(node INTEGER PRIMARY KEY, revision INTEGER NOT NULL,"
@@ -337,5 +338,10 @@ const char *const store_hashed_21[] = {
 const char *const store_hashed_22[] = {
 	"SELECT target, uuid, next FROM verified_slices ORDER BY 1, 2",
 	"SELECT volume, origin, origin_fork FROM origins ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_23[] = {
+	"SELECT node FROM removals ORDER BY 1",
 	NULL,
 };

@@ -253,7 +253,8 @@ static uint64_t hash_all(struct store *s)
 	hash = s->level >= FEATURE_POOLS ? fold_tables(s, hash, store_hashed_18) : hash;
 	hash = s->level >= FEATURE_FAILURES ? fold_tables(s, hash, store_hashed_20) : hash;
 	hash = s->level >= FEATURE_ABSENT_COPIES ? fold_tables(s, hash, store_hashed_21) : hash;
-	return s->level >= FEATURE_VERIFIED_AGE ? fold_tables(s, hash, store_hashed_22) : hash;
+	hash = s->level >= FEATURE_VERIFIED_AGE ? fold_tables(s, hash, store_hashed_22) : hash;
+	return s->level >= FEATURE_SERVER_RULES ? fold_tables(s, hash, store_hashed_23) : hash;
 }
 
 uint64_t store_hash(struct store *s)

@@ -63,7 +63,9 @@ TOP_DIRECTORIES = ["agent", "base", "bench", "cli", "consensus", "debian", "depl
                    "proto", "store", "tests", "volume", ".ci", ".github"]
 
 # Headers that are public too.
-PUBLIC_HEADERS = {"agent/api/feature.h": "agent", "agent/api/standby/checks.h": "agent", "agent/image/scrub.h": "api",
+PUBLIC_HEADERS = {"agent/api/cluster/removals.h": "agent", "store/cluster/removal.h": "api",
+                  "proto/resource/presets.h": "cli",
+                  "agent/api/feature.h": "agent", "agent/api/standby/checks.h": "agent", "agent/image/scrub.h": "api",
                   "agent/config.h": "api", "agent/job/attempt.h": "api",
                   "agent/node/pools.h": "host", "agent/node/risk.h": "api",
                   "agent/node/started.h": "agent", "agent/scheduler/disks.h": "node", "agent/scheduler/holds.h": "api",

@@ -5,14 +5,14 @@ kedge_library(api SOURCES
   alerts/level_alerts.c alerts/no_quorum.c
   alerts/outdated.c alerts/placement_alerts.c alerts/routine.c alerts/silences.c alerts/space.c alerts/trouble_list.c alerts/troubles.c
   apply/apply.c apply/apply_container.c apply/apply_encrypted.c apply/apply_files.c apply/apply_guest.c
-  apply/apply_image.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c
+  apply/apply_image.c apply/apply_leftovers.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c
   apply/apply_primary.c apply/apply_project.c apply/apply_read.c apply/apply_request.c apply/apply_result.c apply/apply_spec.c
   apply/apply_taken.c apply/apply_trial.c apply/apply_volume.c apply/apply_wanted.c apply/apply_warnings.c apply/changed_fields.c
   apply/changed_values.c
   apply/declared_volumes.c apply/nic_addresses.c apply/nic_index.c apply/replaced_nics.c apply/spec.c apply/static_address.c
-  cluster/certs.c cluster/certs_view.c cluster/departure.c cluster/join.c cluster/methods_force.c cluster/methods_join.c
+  cluster/certs.c cluster/certs_view.c cluster/departure.c cluster/drain.c cluster/join.c cluster/methods_force.c cluster/methods_join.c
   cluster/methods_leave.c cluster/methods_node.c cluster/methods_recover.c cluster/methods_token.c
-  cluster/node_references.c cluster/power.c cluster/power_update.c cluster/witness.c
+  cluster/node_references.c cluster/power.c cluster/power_update.c cluster/removals.c cluster/witness.c
   objects/controller.c objects/effects.c objects/events.c objects/jobs.c objects/list_cache.c objects/member_status.c
   objects/observations.c objects/readiness.c objects/resource_change.c objects/resource_read.c objects/views.c
   objects/views_image.c objects/views_volume.c objects/vm_nics.c

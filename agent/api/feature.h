@@ -87,6 +87,8 @@ struct feature {
 		/* Add what the VM @doc needs from a job, or leave @ret empty. PROTO_E_NOT_YET: the job is not done. */
 		int (*complete_vm)(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
 				   struct err *e);
+		/* Add the command that frees the name of @v, a disk of a deleted VM. */
+		int (*set_aside)(struct api *api, const struct store_volume *v, struct change *c, struct err *e);
 		/* True: it has set the delegate of @a, which plans this dry run of a directory. */
 		bool (*preview_directory)(struct api *api, const struct msgpack_object *params, struct applying *a);
 		/* What has this IP address in @network, in the store or in the request, such as "a load balancer"; or

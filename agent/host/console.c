@@ -221,6 +221,11 @@ static int type(struct console *c, const char *uuid, const uint8_t *p, size_t n,
 	return 0;
 }
 
+void console_type(struct console *c, const char *uuid, const char *text)
+{
+	(void)type(c, uuid, (const uint8_t *)text, strlen(text), &(struct err){0});
+}
+
 /* ---- requests ---- */
 
 static bool wants_log(const struct msgpack_object *params)

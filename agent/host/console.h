@@ -28,6 +28,9 @@ void console_log_path(const struct console *c, const char *vm, char ret[CONSOLE_
 void console_request(struct console *c, struct request *r, const struct store_vm *vm,
 		     const struct msgpack_object *params);
 
+/* Send @text to the guest with this @uuid, if it accepts input. */
+void console_type(struct console *c, const char *uuid, const char *text);
+
 /* The VM of a request to a guest. Its owner must answer; for the log of a stopped VM, that is the requested node. */
 bool console_find_vm(struct store *store, const char *method, const char *name, const struct msgpack_object *params,
 		     struct store_vm *ret);

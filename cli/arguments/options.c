@@ -94,6 +94,7 @@ static const struct option_slot core_options[] = {
 	VALUE("--output", output),
 	VALUE("--deadline", deadline),
 	FLAG("--merge", merge),
+	{"--leftover-disks", .type = OPTION_VALUE, .is_of_feature = true},
 	FLAG("--no-wait", no_wait),
 	FLAG("--cancel", cancel),
 	SLOT("--label", labels, OPTION_LABEL),

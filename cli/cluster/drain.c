@@ -25,8 +25,9 @@ static int ask(const struct args *args, const char *method, struct rpc_answer *a
 	if (parse_deadline(args, &seconds, e) < 0)
 		return e->code;
 	rc = ask_call(args, ASK_ACTION, method,
-		      ARGS(ARG_IF(args->n_words > 0, ARG_STR("node", args->words[0])), ARG_DEADLINE(seconds)), answer,
-		      e);
+		      ARGS(ARG_IF(args->n_words > 0, ARG_STR("node", args->words[0])), ARG_DEADLINE(seconds),
+			   ARG_IF(args->force, ARG_BOOL("force", true))),
+		      answer, e);
 	if (rc == PROTO_E_TIMED_OUT && args->n_words > 0)
 		return err_set(e, rc, "timed out waiting for node %s: check that it is up (kedge node ls)",
 			       args->words[0]);
@@ -77,52 +78,24 @@ static bool departure_is(const struct msgpack_object *shown, const char *state)
 	return strcmp(text_of(shown, "departure", text, sizeof text), state) == 0;
 }
 
-/* Ask the leader which VMs would have nowhere to run, or would be frozen. */
-static int check_placement(const struct args *args, const char *name, bool can_force, struct err *e)
+/* Below FEATURE_SERVER_RULES, a node drains unchecked, and only a dry run names what would stay down. */
+static int check_at_old_level(const struct args *args, struct err *e)
 {
-	const struct msgpack_object *blockers;
-	struct buf names = {0};
-	struct rpc_answer answer = {0};
-	char text[ANSWER_BYTES_MAX];
-	int rc = ask_call(args, ASK_READ, "node.show", ARGS(ARG_STR("name", name)), &answer, e);
+	int level = args->force || args->previews ? FEATURE_SERVER_RULES : release_check(args, e), rc;
+	char word[NAME_BYTES_MAX], name[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
+	const struct msgpack_object *o;
+	struct rpc_answer dry = {0};
 
-	blockers = unpack_key(answer.result, "drain_blockers");
-	for (size_t i = 0; i < unpack_count(blockers); i++)
-		buf_printf(&names, "%s%s", i ? ", " : "", text_of(unpack_at(blockers, i), "vm", text, sizeof text));
-	buf_append(&names, "", 1);
-	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
-		(void)err_wrap(e, rc, "node %s not drained: cannot check where its VMs would run%s", name,
-			       can_force ? " (--force skips this)" : "");
-	else if (rc == 0 && !blockers)
-		rc = release_refuse(e);
-	else if (unpack_count(blockers) > 0)
-		rc = err_set(e, PROTO_E_CONFLICT,
-			     "node %s not drained: no other node can run %.150s%s: %s. Move or stop these VMs first%s",
-			     name, (char *)names.data, names.len > 151 ? "..." : "",
-			     text_of(unpack_at(blockers, 0), "reason", text, sizeof text),
-			     can_force ? ", or use --force" : "");
-	else if (can_force && departure_is(answer.result, "blocked"))
-		rc = err_set(e, PROTO_E_CONFLICT, "node %s not drained: it %s. Resolve that first, or use --force",
-			     name, text_of(answer.result, "departure_reason", text, sizeof text));
-	buf_free(&names);
-	rpc_free(&answer);
-	return rc;
-}
-
-static int check(const struct args *args, struct err *e)
-{
-	struct rpc_answer status = {0};
-	char name[NAME_BYTES_MAX];
-	int rc;
-
-	if (args->n_words > 0)
-		return check_placement(args, args->words[0], true, e);
-	if (context_is_remote(args))
-		return 0; /* ask() reports the missing name */
-	rc = ask_local_status(args, &status, e);
-	if (rc == 0)
-		rc = check_placement(args, text_of(status.result, "node", name, sizeof name), true, e);
-	rpc_free(&status);
+	if (level < 0 || level >= FEATURE_SERVER_RULES)
+		return level < 0 ? level : 0;
+	rc = ask_call(args, ASK_READ, "dry_run.node.drain", ARGS(ARG_STR("node", args->words[0])), &dry, e);
+	for (size_t i = 0; rc == 0 && (o = unpack_at(unpack_key(dry.result, "effects"), i)); i++)
+		if (strcmp(text_of(o, "effect", word, sizeof word), "blocked") == 0 ||
+		    (strcmp(word, "stop") == 0 && strcmp(text_of(o, "kind", name, sizeof name), "vm") == 0))
+			rc = err_set(e, PROTO_E_CONFLICT, "node %s not drained: %s %s. Resolve that, or use --force",
+				     args->words[0], text_of(o, "name", name, sizeof name),
+				     text_of(o, "text", text, sizeof text));
+	rpc_free(&dry);
 	return rc;
 }
 
@@ -231,8 +204,10 @@ static int await_departure(const struct args *args, const struct rpc_answer *dra
 static int drain_and_show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = drain(args, &answer, e);
+	int rc = check_at_old_level(args, e);
 
+	if (rc == 0)
+		rc = drain(args, &answer, e);
 	if (rc == 0)
 		rc = await_departure(args, &answer, e);
 	if (rc == 0) {
@@ -245,7 +220,7 @@ static int drain_and_show(const struct args *args, struct err *e)
 }
 
 /* The leader answers a dry run, so it needs the name of this node. */
-static int preview_here(const struct args *args, struct err *e)
+static int drain_here(const struct args *args, struct err *e)
 {
 	struct rpc_answer status = {0};
 	struct args named = *args;
@@ -259,18 +234,11 @@ static int preview_here(const struct args *args, struct err *e)
 
 int command_node_drain(const struct args *args, struct err *e)
 {
-	int rc = args->force ? 0 : check(args, e);
-
-	if (rc == 0 && args->previews && args->n_words == 0 && !context_is_remote(args))
-		return preview_here(args, e);
-	return rc < 0 ? rc : drain_and_show(args, e);
-}
-
-int drain_for_removal(const struct args *args, struct err *e)
-{
-	int rc = check_placement(args, args->words[0], false, e);
-
-	return rc < 0 ? rc : drain_and_show(args, e);
+	if (args->n_words > 0)
+		return drain_and_show(args, e);
+	if (context_is_remote(args))
+		return ask(args, "node.drain", &(struct rpc_answer){0}, e); /* which reports the missing name */
+	return args->force && !args->previews ? drain_and_show(args, e) : drain_here(args, e);
 }
 
 int command_node_undrain(const struct args *args, struct err *e)

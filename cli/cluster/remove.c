@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `kedge node remove`. A running node is emptied first; the leader reports each step (docs/internals/members.md, M25).
- */
+ * `kedge node remove`. The leader empties and removes a running node (docs/internals/members.md, M25). */
 #include "cli/objects/apply_outcome.h"
 #include "cli/client/follow.h"
+#include "cli/client/release.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define ASK_EVERY    (500 * USEC_PER_MS)
 #define REPORT_EVERY (2 * USEC_PER_SEC)
@@ -26,30 +25,13 @@ static int ask_until_certain(const struct args *args, struct rpc_answer *ret, st
 	return cli_follow(&f, e);
 }
 
-static int change(const struct args *args, const char *method, struct err *e)
+static int change(const struct args *args, const char *method, const char *flag, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = ask_call(args, ASK_CHANGE, method,
-			  ARGS(ARG_STR("name", args->words[0]), ARG_IF(args->cancel, ARG_BOOL("cancel", true))),
-			  &answer, e);
+			  ARGS(ARG_STR("name", args->words[0]), ARG_IF(flag, ARG_BOOL(flag, true))), &answer, e);
 
 	rpc_free(&answer);
-	return rc;
-}
-
-/* Run @command with its output among the progress messages. */
-static int run_aside(int (*command)(const struct args *, struct err *), const struct args *args, struct err *e)
-{
-	struct args plain = *args;
-	int saved = dup(STDOUT_FILENO), rc;
-
-	plain.json = plain.cancel = false;
-	(void)fflush(stdout);
-	(void)dup2(STDERR_FILENO, STDOUT_FILENO);
-	rc = command(&plain, e);
-	(void)fflush(stdout);
-	(void)dup2(saved, STDOUT_FILENO);
-	(void)close(saved);
 	return rc;
 }
 
@@ -61,32 +43,13 @@ static int cancel(const struct args *args, struct err *e)
 	if (rc == 0 && !flag_of(removal.result, "leaving"))
 		rc = err_set(e, PROTO_E_CONFLICT, "node '%s' is not being removed", args->words[0]);
 	if (rc == 0)
-		rc = change(args, "node.evacuate", e);
-	if (rc == 0 && flag_of(removal.result, "up"))
-		rc = run_aside(command_node_undrain, args, e);
+		rc = change(args, "node.evacuate", "cancel", e);
 	if (rc == 0 && args->json)
 		(void)puts("{}");
 	else if (rc == 0)
 		(void)printf("%s: removal cancelled\n", args->words[0]);
 	rpc_free(&removal);
 	return rc;
-}
-
-static void warn_of_redundancy(const struct msgpack_object *removal)
-{
-	const struct msgpack_object *volumes = unpack_key(removal, "reduced_volumes");
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < unpack_count(volumes); i++) {
-		const struct msgpack_object *v = unpack_at(volumes, i);
-
-		print_warning("volume %s will have only %llu of %llu replicas until another node joins",
-			      text_of(v, "name", name, sizeof name), (unsigned long long)number_of(v, "replicas_left"),
-			      (unsigned long long)number_of(v, "replicas_wanted"));
-	}
-	if (number_of(removal, "nodes_left") < 3)
-		print_warning(
-			"fewer than three voters will remain, so the cluster will not survive the failure of a node");
 }
 
 static void warn_of_references(const struct msgpack_object *removal)
@@ -103,10 +66,8 @@ static int confirm(const struct args *args, const struct msgpack_object *running
 {
 	char obstacle[ANSWER_BYTES_MAX];
 
-	if (text_of(running, "obstacle", obstacle, sizeof obstacle)[0])
+	if (text_of(running, "obstacle", obstacle, sizeof obstacle)[0] && !flag_of(running, "leaving"))
 		return err_set(e, PROTO_E_CONFLICT, "%s", obstacle);
-	if (running)
-		warn_of_redundancy(running);
 	if (!args->yes && !args->json)
 		(void)printf(
 			"%s %s removed permanently. To reuse the machine, run kedge node reset on it and join again.\n"
@@ -122,8 +83,7 @@ static int confirm(const struct args *args, const struct msgpack_object *running
 
 struct progress {
 	char text[ANSWER_BYTES_MAX];
-	usec_t reported_at, up_at, refused_at;
-	bool has_asked_to_remove;
+	usec_t reported_at, unhindered_at;
 };
 
 static void report(const struct args *args, const struct msgpack_object *removal, struct progress *p)
@@ -151,77 +111,57 @@ static bool was_removed_here(const struct args *args)
 	return was;
 }
 
-/* 1: the node is removed. 0: not yet. */
-static int remove_emptied(const struct args *args, struct err *e)
+/* An obstacle may pass, as when the only possible target of a VM misses a lease renewal. */
+static int judge(const struct follow *f, const struct msgpack_object *removal, struct err *e)
 {
-	int rc = change(args, "node.remove", e);
-
-	if (rc == 0 || rc == PROTO_E_NOT_FOUND || was_removed_here(args))
-		return 1;
-	return rc == PROTO_E_CONFLICT ? 0 : rc;
-}
-
-/* A drain is also refused while the only possible target of a VM misses a lease renewal. */
-static int drain(const struct args *args, struct progress *p, struct err *e)
-{
-	if (run_aside(drain_for_removal, args, e) == 0)
-		return 0;
-	if (p->refused_at == 0)
-		p->refused_at = clock_boottime();
-	return e->code == PROTO_E_CONFLICT && clock_boottime() < p->refused_at + DOWN_AFTER ? 0 : e->code;
-}
-
-/* Returns as remove_emptied(). */
-static int advance(const struct follow *f, struct err *e)
-{
-	const struct msgpack_object *removal = f->result;
-	const struct args *args = f->args;
+	const char *name = f->args->words[0];
 	struct progress *p = f->ctx;
-	char text[ANSWER_BYTES_MAX];
+	char obstacle[ANSWER_BYTES_MAX];
 
 	if (!flag_of(removal, "leaving"))
-		return err_set(e, PROTO_E_CONFLICT, "the removal of node '%s' was cancelled", args->words[0]);
-	if (text_of(removal, "obstacle", text, sizeof text)[0])
-		return err_set(e, PROTO_E_CONFLICT, "%s", text);
-	if (!flag_of(removal, "up"))
-		return !follow_has_lasted(f, p->up_at, DOWN_AFTER)
-			       ? 0
-			       : err_set(e, PROTO_E_CONFLICT,
-					 "node '%s' went down before it was empty; start it, or run the command again "
-					 "to remove it as a dead node",
-					 args->words[0]);
-	p->up_at = clock_boottime();
-	report(args, removal, p);
-	(void)text_of(removal, "step", text, sizeof text);
-	if (strcmp(text, "drain") == 0)
-		return drain(args, p, e);
-	if (strcmp(text, "remove") != 0)
-		return 0;
-	p->has_asked_to_remove = true;
-	return remove_emptied(args, e);
+		return err_set(e, PROTO_E_CONFLICT, "the removal of node '%s' was cancelled", name);
+	if (!text_of(removal, "obstacle", obstacle, sizeof obstacle)[0] && flag_of(removal, "up")) {
+		p->unhindered_at = clock_boottime();
+		report(f->args, removal, p);
+	}
+	if (!follow_has_lasted(f, p->unhindered_at, DOWN_AFTER))
+		return err_set(e, PROTO_E_NOT_YET, "timed out while node '%s' is being emptied; the removal continues",
+			       name);
+	if (flag_of(removal, "up"))
+		return err_set(e, PROTO_E_CONFLICT, "%s; the removal then continues, unless you --cancel it", obstacle);
+	return err_set(e, PROTO_E_CONFLICT,
+		       "node '%s' went down before it was empty; start it, or run the command again to remove it as a "
+		       "dead node",
+		       name);
 }
 
 static int look(struct follow *f, struct err *e)
 {
-	int rc = advance(f, e);
+	struct rpc_answer removal = {0};
+	int rc = ask_call(f->args, ASK_READ, "node.removal", ARGS(ARG_STR("name", f->args->words[0])), &removal, e);
 
 	if (rc == 0)
-		return err_set(e, PROTO_E_NOT_YET,
-			       "timed out while node '%s' is being emptied; run the command again to finish",
-			       f->args->words[0]);
-	return rc < 0 ? rc : 0;
+		rc = judge(f, removal.result, e);
+	else if (rc == PROTO_E_NOT_FOUND || was_removed_here(f->args))
+		rc = 0;
+	rpc_free(&removal);
+	return rc;
 }
 
 static int remove_running(const struct args *args, struct err *e)
 {
-	struct progress progress = {.up_at = clock_boottime()};
-	struct follow f = FOLLOW(args, look, .method = "node.removal", .params = ARGS(ARG_STR("name", args->words[0])),
-				 .ctx = &progress, .every = ASK_EVERY);
-	int rc = change(args, "node.evacuate", e);
+	struct progress progress = {.unhindered_at = clock_boottime()};
+	struct follow f = FOLLOW(args, look, .ctx = &progress, .every = ASK_EVERY);
+	int rc = release_check(args, e);
 
-	if (rc == 0)
-		rc = cli_follow(&f, e);
-	return rc == PROTO_E_NOT_FOUND && progress.has_asked_to_remove ? 0 : rc; /* the response was lost */
+	if (rc >= 0 && rc < FEATURE_SERVER_RULES)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "removing a running node requires cluster feature level %d: upgrade all nodes, and wait "
+			       "until the rollback window has ended (kedge status)",
+			       FEATURE_SERVER_RULES);
+	if (rc >= 0)
+		rc = change(args, "node.evacuate", "remove", e);
+	return rc < 0 ? rc : cli_follow(&f, e);
 }
 
 static void print_removed(const struct args *args, const struct msgpack_object *running)
@@ -258,7 +198,7 @@ int command_node_remove(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = confirm(args, running, e);
 	if (rc == 0)
-		rc = running ? remove_running(args, e) : change(args, "node.remove", e);
+		rc = running ? remove_running(args, e) : change(args, "node.remove", nullptr, e);
 	if (rc == 0)
 		print_removed(args, running);
 	rpc_free(&removal);

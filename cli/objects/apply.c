@@ -240,11 +240,28 @@ static int preview(const struct args *args, const struct pack *p, struct err *e)
 	return rc;
 }
 
+/* An earlier release ignores the parameter, and reuses the disks. */
+static int pack_leftover_disks(const struct args *args, struct pack *p, struct err *e)
+{
+	const char *choice = option_value(args, "--leftover-disks");
+	int level = choice ? release_check(args, e) : 0;
+
+	if (level >= FEATURE_SERVER_RULES)
+		pack_kv_str(p, "leftover_disks", choice);
+	else if (level > 0 && strcmp(choice, "reuse") != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "--leftover-disks requires cluster feature level %d; use kedge volume set-aside",
+			       FEATURE_SERVER_RULES);
+	return level < 0 ? level : 0;
+}
+
 static int send_request(const struct args *args, struct pack *p, bool *ret_changed, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = confirm_is_wanted(args) ? preview(args, p, e) : 0;
+	int rc = pack_leftover_disks(args, p, e);
 
+	if (rc == 0 && confirm_is_wanted(args))
+		rc = preview(args, p, e);
 	if (rc < 0) {
 		buf_free(p->out);
 		return rc;

@@ -8,7 +8,4 @@
 int command_vm_insert(const struct args *args, struct err *e);
 int command_vm_eject(const struct args *args, struct err *e);
 
-/* What `vm create --cdrom` does after it has defined the VM. */
-int cdrom_follow_installer(const struct args *args, struct err *e);
-
 #endif

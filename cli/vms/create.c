@@ -2,11 +2,11 @@
  * kedge vm create: writes the document that a VM needs, applies it, and says how to get in. */
 #include "cli/command.h"
 
-#include "cli/vms/cdrom.h"
 #include "cli/client/follow.h"
 #include "cli/arguments/input.h"
 #include "cli/objects/set.h"
 #include "cli/arguments/size.h"
+#include "proto/resource/presets.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -17,13 +17,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#define MEMORY_USUAL   "1GiB"
-#define WINDOWS_MEMORY "4GiB" /* the minimums of Windows 11 */
-#define WINDOWS_VCPUS  "2"
-#define WINDOWS_DISK   (64ULL << 30)
-#define KEY_BYTES      8192
-#define LOOK_EVERY     (300 * USEC_PER_MS)
-#define ANSWER_MAX     (180 * USEC_PER_SEC)
+#define KEY_BYTES  8192
+#define LOOK_EVERY (300 * USEC_PER_MS)
+#define ANSWER_MAX (180 * USEC_PER_SEC)
 
 /* Is there such a VM? 0: no. Else a negative code. */
 static int check_name(const struct args *args, struct err *e)
@@ -106,11 +102,12 @@ static int add_keys(const char *path, struct buf *ret, struct err *e)
 	return rc < 0 || n > 0 ? rc : err_set(e, PROTO_E_INVALID, "%s contains no SSH public key", path);
 }
 
+#define YAML_LINE(field, value) field ": " value "\n"
+
 static void write_platform(const struct args *args, struct buf *ret)
 {
 	if (args->windows)
-		buf_printf(ret, "devices: compatible\nfirmware: uefi\nsecure-boot: true\ntpm: true\nclock: local\n"
-				"hyperv: true\non-shutdown: stop\n");
+		buf_printf(ret, PRESET_WINDOWS_FIELDS(YAML_LINE));
 	for (size_t i = 0; i < args->n_cdroms; i++) {
 		buf_printf(ret, i == 0 ? "cdrom: [" : ", ");
 		add_text(args->cdroms[i], strlen(args->cdroms[i]), ret);
@@ -121,9 +118,10 @@ static void write_platform(const struct args *args, struct buf *ret)
 
 static void write_size(const struct args *args, struct buf *ret)
 {
-	const char *const fields[][3] = {{"size", args->size, NULL},
-					 {"memory", args->memory, args->windows ? WINDOWS_MEMORY : MEMORY_USUAL},
-					 {"vcpus", args->vcpus, args->windows ? WINDOWS_VCPUS : NULL}};
+	const char *const fields[][3] = {
+		{"size", args->size, NULL},
+		{"memory", args->memory, args->windows ? PRESET_WINDOWS_MEMORY : PRESET_MEMORY},
+		{"vcpus", args->vcpus, args->windows ? PRESET_WINDOWS_VCPUS : NULL}};
 
 	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
 		const char *value = fields[i][1] || args->size ? fields[i][1] : fields[i][2];
@@ -334,9 +332,12 @@ static int follow(const struct args *args, usec_t began, struct err *e)
 {
 	if (args->n_words > 1 && !is_to_run(args))
 		return 0;
-	if (!args->image && args->n_cdroms > 0)
-		return cdrom_follow_installer(args, e);
-	return !args->json && wait_is_wanted(args) ? tell(args, began, e) : 0;
+	if (args->image || args->n_cdroms == 0)
+		return !args->json && wait_is_wanted(args) ? tell(args, began, e) : 0;
+	if (!args->json)
+		(void)printf("%s: boots from \"%s\"\n  install it on its screen:  kedge ui  or  kedge vm screen %s\n",
+			     args->words[0], args->cdroms[0], args->words[0]);
+	return args->windows ? wait_until_so(args, "vm", args->words[0], e) : 0;
 }
 
 int command_vm_create(const struct args *given, struct err *e)
@@ -345,7 +346,7 @@ int command_vm_create(const struct args *given, struct err *e)
 	usec_t began = clock_boottime();
 	char folder[PATH_MAX];
 	struct buf text = {0};
-	uint64_t size = args->image ? 0 : WINDOWS_DISK;
+	uint64_t size = args->image ? 0 : (uint64_t)PRESET_WINDOWS_DISK_GIB << 30;
 	bool changed;
 	int rc = check_options(args, e);
 

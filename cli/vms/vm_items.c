@@ -127,43 +127,16 @@ static int remove_item(const struct args *args, const struct items *items, json_
 	return 0;
 }
 
-static bool denies(const json_t *rule)
-{
-	const char *text = json_string_value(json_object_get(rule, "deny"));
-
-	return text && (strcasecmp(text, "true") == 0 || strcasecmp(text, "yes") == 0 || strcasecmp(text, "on") == 0);
-}
-
-static bool any_allows(const json_t *list, const char *key)
-{
-	for (size_t i = 0; i < json_array_size(list); i++)
-		if (json_object_get(json_array_get(list, i), key) && !denies(json_array_get(list, i)))
-			return true;
-	return false;
-}
-
-/* The first or the last allow rule of a direction changes what happens to all other traffic. */
-static void warn_of_default(const json_t *before, const json_t *after, const char *key, const char *direction)
-{
-	if (any_allows(before, key) != any_allows(after, key))
-		print_warning(any_allows(after, key) ? "this rule blocks all other %s connections"
-						     : "without this rule, all %s connections are allowed",
-			      direction);
-}
-
 static int change(const struct args *args, const struct items *items, struct err *e)
 {
-	json_t *described = json_array(), *before = json_copy(items->list);
+	json_t *described = json_array();
 	int rc = describe(args, items->field, described, e);
 
 	if (rc == 0 && aliases_is_add(args->words[0]))
 		rc = add_item(args, items, json_array_get(described, 0), e);
 	else if (rc == 0)
 		rc = remove_item(args, items, json_array_get(described, 0), e);
-	warn_of_default(before, items->list, "from", "inbound");
-	warn_of_default(before, items->list, "to", "outbound");
 	json_decref(described);
-	json_decref(before);
 	return rc;
 }
 

@@ -2,6 +2,8 @@
  * The document /v1/schema, from which the UI derives its lists and forms. */
 #include "features/web/routes.h"
 
+#include "proto/resource/presets.h"
+
 #include <string.h>
 
 json_t *schema_of_kinds(void)
@@ -49,6 +51,18 @@ static json_t *columns_of(const struct kind *k)
 	return columns;
 }
 
+#define SET_FIELD(field, value) \
+	CHECK(json_object_set_new(fields, field, json_loads(value, JSON_DECODE_ANY, nullptr)) == 0);
+
+static json_t *describe_presets(void)
+{
+	json_t *fields = json_object();
+
+	PRESET_WINDOWS_FIELDS(SET_FIELD)
+	return json_pack("{ss s{ss ss si so}}", "memory", PRESET_MEMORY, "windows", "vcpus", PRESET_WINDOWS_VCPUS,
+			 "memory", PRESET_WINDOWS_MEMORY, "disk_gib", PRESET_WINDOWS_DISK_GIB, "fields", fields);
+}
+
 json_t *schema_document(const struct routes *routes)
 {
 	const json_t *roles = json_object_get(routes->description, "kinds");
@@ -66,5 +80,5 @@ json_t *schema_document(const struct routes *routes)
 						      "schema", json_object_get(schemas, k->name))) == 0);
 	}
 	json_decref(schemas);
-	return json_pack("{so}", "kinds", kinds);
+	return json_pack("{so so}", "kinds", kinds, "presets", describe_presets());
 }

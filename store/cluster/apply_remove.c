@@ -140,7 +140,8 @@ void store_node_delete(struct store *s, uint32_t node)
 		"DELETE FROM wanted WHERE node=?",         "DELETE FROM holders WHERE node=?",
 		"DELETE FROM node_numbers WHERE node=?",   "DELETE FROM leaving_nodes WHERE node=?",
 		"DELETE FROM sleeping_nodes WHERE node=?", "DELETE FROM unreliable_nodes WHERE node=?",
-		"DELETE FROM outages WHERE node=?",        "DELETE FROM nodes WHERE node=?"};
+		"DELETE FROM outages WHERE node=?",        "DELETE FROM removals WHERE node=?",
+		"DELETE FROM nodes WHERE node=?"};
 
 	store_snapshots_leave(s, node);
 	store_failures_forget_node(s, node);

@@ -2,6 +2,8 @@
  * Replacing a node, and marking one whose data is being moved away. */
 #include "store/internal.h"
 
+#include "store/cluster/removal.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,6 +27,11 @@ static const struct message_field command_node_leave_fields[] = {F(STR, name), F
 TYPE(command_node_leave, COMMAND_NODE_LEAVE);
 #undef T
 
+#define T struct command_node_removal
+static const struct message_field command_node_removal_fields[] = {F(STR, name)};
+TYPE(command_node_removal, COMMAND_NODE_REMOVAL);
+#undef T
+
 #define T struct command_recover
 static const struct message_field command_recover_fields[] = {F(U64, survivors), F(U64, server), F(U64, rolled_back)};
 TYPE(command_recover, COMMAND_RECOVER);
@@ -36,6 +43,16 @@ TYPE(command_node_readmit, COMMAND_NODE_READMIT);
 #undef T
 
 /* ---- queries ---- */
+
+uint64_t store_removals(struct store *s)
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT node FROM removals", "");
+	uint64_t nodes = 0;
+
+	while (sql_row(&s->q, st))
+		nodes |= UINT64_C(1) << (sql_u64(st, 0) - 1) % NODES_MAX;
+	return nodes;
+}
 
 bool store_node_named(struct store *s, const char *name, struct store_node *ret)
 {
@@ -148,4 +165,18 @@ void store_apply_node_leave(struct store *s, const struct command_node_leave *c,
 	sql_write(&s->q, c->cancel ? "DELETE FROM leaving_nodes WHERE node=?" : "INSERT INTO leaving_nodes VALUES(?)",
 		  "u", (uint64_t)node.node);
 	store_event_add(s, "node", node.name, "removal %s by %s", c->cancel ? "cancelled" : "started", s->actor);
+	if (c->cancel)
+		sql_write(&s->q, "DELETE FROM removals WHERE node=?", "u", (uint64_t)node.node);
+}
+
+void store_apply_node_removal(struct store *s, const struct command_node_removal *c, struct store_result *r)
+{
+	struct store_node node;
+
+	if (!must_find(s, c->name, &node, r))
+		return;
+	if (s->level < FEATURE_SERVER_RULES || !node.leaving)
+		store_refuse(r, PROTO_E_INVALID, "malformed command");
+	else
+		sql_write(&s->q, "REPLACE INTO removals VALUES(?)", "u", (uint64_t)node.node);
 }

@@ -27,6 +27,7 @@ const struct store_bound store_bounds[] = {
 	{"nodes", NODES_MAX, 512},
 	{"node_numbers", NODES_MAX, 32},
 	{"leaving_nodes", NODES_MAX, 32},
+	{"removals", NODES_MAX, 32},
 	{"sleeping_nodes", NODES_MAX, 384},
 	{"tokens", JOIN_TOKENS_MAX, 160},
 	{"replacements", JOIN_TOKENS_MAX, 64},

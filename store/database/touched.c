@@ -213,6 +213,7 @@ static const struct table {
 	{"pools", 0, on_volume_part},
 	{"project_objects", 1, on_project_object},
 	{"refs", 1, on_reference},
+	{"removals", 0, NULL},
 	{"replicas", 0, on_volume_part},
 	{"resources", 1, on_resource},
 	{"restored_copies", 0, NULL},

@@ -79,7 +79,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "node-leaving", .severity = ALERT_WARNING,
 		.cause = "The removal of a running node has begun. Its replicas and images are being moved to other "
 			 "nodes, and it gets no new ones.",
-		.remedy = "finish with `kedge node remove NAME`, or add `--cancel` to keep the node",
+		.remedy = "`kedge node remove NAME` shows what it waits for; add `--cancel` to keep the node",
 		.resolved = "removal ended",
 	},
 	[ALERT_SITE_SHUTDOWN] = {

@@ -5,6 +5,7 @@
  * The store checks the references of a VM again. They are checked here for dry runs, and so that no planner describes
  * an object of another project. */
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/apply_leftovers.h"
 #include "agent/api/apply/apply_files.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/apply/changed_values.h"
@@ -395,6 +396,8 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 		rc = check_document(api, &s, places, e);
 	if (rc == 0 && ops == &vm_ops)
 		rc = complete_vm(api, &s, c, &completed, &opened, e);
+	if (rc == 0 && ops == &vm_ops)
+		rc = leftovers_check(api, s.doc, c, e);
 	if (rc < 0)
 		(void)err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", s.kind, s.name);
 	else if (s.from[0] && strcmp(s.from, places->project) != 0)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * An apply request as a whole: all of its documents become one log entry, or none does. */
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/apply_leftovers.h"
 #include "agent/api/apply/apply_networks.h"
 #include "agent/api/apply/changed_fields.h"
 #include "agent/api/requests/ctl_internal.h"
@@ -77,6 +78,8 @@ static int read_options(const struct msgpack_object *params, struct applying *a,
 	(void)unpack_bool(unpack_key(params, "prefetch"), &a->places.downloads);
 	a->places.downloads |= !a->dry_run;
 	a->places.is_dry_run = a->dry_run;
+	if (leftovers_read_choice(params, &a->places, e) < 0)
+		return e->code;
 	if (!unpack_str(unpack_key(params, "system_disks"), word, sizeof word))
 		return 0;
 	if (strcmp(word, "keep") != 0 && strcmp(word, "replace") != 0)
@@ -187,7 +190,7 @@ static int plan_document(struct api *api, size_t i, enum pass pass, struct chang
 	if (is_duplicate(c->applying, i, ops->kind->name, name))
 		return err_set(e, PROTO_E_INVALID, "%s '%s' is defined twice in this request", ops->kind->name, name);
 	c->applying->places.vm = (struct vm_proposal){0};
-	return apply_in_project(api, ops, doc, where, c, e);
+	return ops == &vm_ops ? leftovers_plan_vm(api, doc, where, c, e) : apply_in_project(api, ops, doc, where, c, e);
 }
 
 /* The entry is dropped, so the store's refusal must come from here. */

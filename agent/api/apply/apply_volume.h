@@ -58,6 +58,7 @@ struct apply_places {
 	bool is_dry_run;
 	bool downloads; /* the request starts the downloads that it needs */
 	enum { SYSTEM_DISKS_FIXED, SYSTEM_DISKS_KEEP, SYSTEM_DISKS_REPLACE } system_disks; /* see apply_image.c */
+	enum leftovers { LEFTOVERS_USUAL, LEFTOVERS_REFUSE, LEFTOVERS_REUSE, LEFTOVERS_SET_ASIDE } leftovers;
 };
 
 /* [loop] What is there now. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Warns of logins that cannot work, of data that is left behind, and of images that cannot boot. */
+ * Warns of logins that cannot work, of data that is left behind, of images that cannot boot, and of firewalls that open
+ * or close. */
 #include "agent/api/apply/apply_warnings.h"
 
 #include "agent/api/apply/declared_volumes.h"
@@ -86,6 +87,28 @@ static void warn_of_container(struct api *api, const char *vm, const char *image
 			   "runs its image's entry point, because an empty entrypoint needs a command");
 }
 
+static bool any_rule_allows(const struct vm_spec *spec, bool is_inbound)
+{
+	for (const struct firewall_rule *r = spec->firewall; r < spec->firewall + spec->n_firewall; r++)
+		if (!r->deny && (r->from[0] != '\0') == is_inbound)
+			return true;
+	return !is_inbound && spec->internal;
+}
+
+/* The first or the last allow rule of a direction changes what happens to all other traffic. */
+static void warn_of_firewall(const char *vm, const struct vm_spec *old, const struct vm_spec *spec, bool is_inbound,
+			     struct buf *effects)
+{
+	if (any_rule_allows(old, is_inbound) != any_rule_allows(spec, is_inbound))
+		effect_add(
+			effects, EFFECT_WARNING, "vm", vm,
+			any_rule_allows(spec, is_inbound)
+				? "blocks all other %s connections, because it gets its first rule that allows some"
+				: "allows all %s connections that no rule denies, because it loses its last rule that "
+				  "allows some",
+			is_inbound ? "inbound" : "outbound");
+}
+
 void apply_warn_of_internal(struct api *api, const struct apply_places *places, const char *vm,
 			    const struct vm_spec *spec)
 {
@@ -104,8 +127,9 @@ void apply_warn(struct api *api, const struct msgpack_object *doc, const struct 
 	const struct msgpack_object *first = unpack_at(unpack_key(doc, "disks"), 0);
 	char image[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX] = "";
 	struct vm_spec *old, *spec;
+	bool exists = node_find_vm(api->node, v->name);
 
-	if (!effects || (!first && !unpack_is_map(unpack_key(doc, "login"))))
+	if (!effects || (!exists && !first && !unpack_is_map(unpack_key(doc, "login"))))
 		return;
 	old = xcalloc(2, sizeof *old);
 	spec = old + 1;
@@ -115,6 +139,10 @@ void apply_warn(struct api *api, const struct msgpack_object *doc, const struct 
 	(void)unpack_str(unpack_key(first, "volume"), volume, sizeof volume);
 	warn_of_login(api, doc, v->name, old, spec, effects);
 	warn_of_firmware(api, v->name, volume, effects);
+	if (exists) {
+		warn_of_firewall(v->name, old, spec, true, effects);
+		warn_of_firewall(v->name, old, spec, false, effects);
+	}
 	if (old->container.digest[0] && !spec->container.volume_size &&
 	    strcmp(old->container.digest, spec->container.digest) != 0)
 		declared_warn_of_update(api, v->name, &old->container, effects);

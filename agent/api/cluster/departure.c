@@ -52,6 +52,11 @@ bool departure_is_needed(struct api *api, const struct store_node *node)
 	return node_leads(api->node) && describe(api, node, text) != DEPARTURE_SAFE;
 }
 
+bool departure_is_blocked(struct api *api, const struct store_node *node, char ret_text[ANSWER_BYTES_MAX])
+{
+	return describe(api, node, ret_text) == DEPARTURE_BLOCKED;
+}
+
 void departure_add_effect(struct api *api, const struct store_node *node, struct buf *effects)
 {
 	char text[ANSWER_BYTES_MAX];

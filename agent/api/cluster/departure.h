@@ -12,5 +12,7 @@ void departure_pack(struct api *api, const struct store_node *node, struct pack 
 bool departure_is_needed(struct api *api, const struct store_node *node);
 
 void departure_add_effect(struct api *api, const struct store_node *node, struct buf *effects);
+/* Does the quorum need it, although it cannot give up its vote? @ret_text continues "node NAME". */
+bool departure_is_blocked(struct api *api, const struct store_node *node, char ret_text[ANSWER_BYTES_MAX]);
 
 #endif

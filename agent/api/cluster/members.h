@@ -21,6 +21,11 @@ int method_node_evacuate(struct api *api, const struct msgpack_object *params, s
 int method_node_removal(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* The same checks for a leaving node that is up. */
 int method_check_emptied_node(struct api *api, const struct store_node *node, struct err *e);
+/* Leader only: the request that the removal of @node needs now. */
+enum removal_request { REMOVAL_WAITS, REMOVAL_DRAINS, REMOVAL_REMOVES };
+enum removal_request method_node_removal_request(struct api *api, const struct store_node *node);
+/* Warn of the replicas and the votes that the cluster will lack without the running @node. */
+void method_node_warn_of_removal(struct api *api, const struct store_node *node, struct buf *effects);
 /* Do the other nodes have enough copies of its volumes, files and snapshots? */
 bool method_node_is_copied(struct api *api, const struct store_node *node, char ret_progress[ANSWER_BYTES_MAX]);
 /* The node in the parameter `name`. */
@@ -50,7 +55,7 @@ extern const struct result node_drain_result, node_removal_result;
 	 .result = &node_removal_result, \
 	 .summary = "Read what remains to be done before the running node can be removed"}, \
 	{"node.evacuate", METHOD_DERIVED, VERB_DELETE, "node", params_evacuate, .is_strict = true, \
-	 .change = method_node_evacuate, .summary = "Move the node's replicas and images to other nodes"}, \
+	 .change = method_node_evacuate, .summary = "Move the node's data to other nodes, and optionally remove it"}, \
 	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan, \
 	 .on_core = true, .summary = "Read what a recovery from a lost majority would lose"}, \
 	{"recovery.skip", METHOD_NODE, VERB_ADMINISTER, "cluster", params_skip, .is_strict = true, \

@@ -2,7 +2,9 @@
  * Removing a running node: what it still holds, and whether it can go (docs/internals/members.md, M25). */
 #include "agent/api/cluster/members.h"
 #include "agent/api/requests/dry_run.h"
+#include "agent/api/cluster/drain.h"
 #include "agent/api/feature.h"
+#include "store/cluster/removal.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +12,8 @@
 
 const struct param params_evacuate[] = {
 	{"name", PARAM_STRING, .help = "the node's name", .required = true},
+	{"remove", PARAM_BOOLEAN, .help = "afterwards, drain the node and remove it from the cluster permanently",
+	 .level = FEATURE_SERVER_RULES},
 	{"cancel", PARAM_BOOLEAN, .help = "let the node store data again"},
 	{0},
 };
@@ -232,6 +236,35 @@ int method_check_emptied_node(struct api *api, const struct store_node *node, st
 	return err_set(e, PROTO_E_CONFLICT, "node '%s' is not empty yet: %s", node->name, text);
 }
 
+static bool awaits_drain(const struct removal *r)
+{
+	char text[ANSWER_BYTES_MAX];
+	struct node_peer_status s;
+
+	node_peer_status(r->api->node, r->node->node, &s);
+	return r->node->leaving && !s.info.draining && strcmp(step_of(r, text), "drain") == 0;
+}
+
+/* Before the data is copied, a VM may only seem to have nowhere to run. */
+static int check_next_step(const struct removal *r, struct err *e)
+{
+	int rc = check_obstacles(r, e);
+
+	return rc == 0 && node_leads(r->api->node) && awaits_drain(r) ? drain_check_vms(r->api, r->node, e) : rc;
+}
+
+enum removal_request method_node_removal_request(struct api *api, const struct store_node *node)
+{
+	struct removal r = survey(api, node);
+	char text[ANSWER_BYTES_MAX];
+
+	if (!method_node_is_up(api, node->node) || check_next_step(&r, &(struct err){0}) < 0)
+		return REMOVAL_WAITS;
+	if (awaits_drain(&r))
+		return REMOVAL_DRAINS;
+	return strcmp(step_of(&r, text), "remove") == 0 ? REMOVAL_REMOVES : REMOVAL_WAITS;
+}
+
 int method_node_named(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "";
@@ -245,6 +278,8 @@ int method_node_named(struct api *api, const struct msgpack_object *params, stru
 int method_node_evacuate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_node_leave body = {0};
+	struct command_node_removal removal = {0};
+	bool removes = false;
 	struct store_node node;
 	struct removal r;
 	int rc = method_node_named(api, params, &node, e);
@@ -253,7 +288,13 @@ int method_node_evacuate(struct api *api, const struct msgpack_object *params, s
 		return rc;
 	memcpy(body.name, node.name, sizeof body.name);
 	(void)unpack_bool(unpack_key(params, "cancel"), &body.cancel);
+	(void)unpack_bool(unpack_key(params, "remove"), &removes);
 	change_add(c, &command_node_leave_type, &body);
+	if (removes && !body.cancel) {
+		memcpy(removal.name, node.name, sizeof removal.name);
+		change_add(c, &command_node_removal_type, &removal);
+		change_require_level(c, FEATURE_SERVER_RULES);
+	}
 	r = survey(api, &node);
 	return body.cancel ? 0 : check_obstacles(&r, e);
 }
@@ -324,7 +365,7 @@ static uint64_t count_remaining(const struct removal *r)
 struct removal_row {
 	struct removal removal; /* first, for put_reduced() and put_references() */
 	struct store_node node;
-	bool is_up, is_down;
+	bool is_up, is_down, is_confirmed;
 	const char *obstacle, *step;
 	char progress[ANSWER_BYTES_MAX];
 	uint64_t nodes_left;
@@ -344,11 +385,27 @@ static const struct result_key node_removal_keys[] = {
 	{"reduced_volumes", RESULT_OBJECT | AS_LIST, .put = put_reduced, .of = &reduced_result,
 	 .help = "too few nodes remain for these"},
 	{"references", RESULT_OBJECT | AS_LIST, .put = put_references, .of = &node_reference_result},
+	{"confirmed", RESULT_BOOLEAN | MAY_LACK, FROM(is_confirmed), .help = "the leader drains and removes the node"},
 	{"", RESULT_KEYS, FROM(effects), .of = &effects_result},
 	{0},
 };
 #undef S
 const struct result node_removal_result = {"NodeRemoval", node_removal_keys};
+
+void method_node_warn_of_removal(struct api *api, const struct store_node *node, struct buf *effects)
+{
+	const struct removal r = survey(api, node);
+	size_t n;
+
+	if (count_remaining(&r) < 3)
+		effect_add(effects, EFFECT_WARNING, "node", node->name,
+			   "leaves fewer than three voters, so the cluster will not survive the failure of a node");
+	for (const struct store_volume *v = node_volumes(api->node, &n); n > 0; v++, n--)
+		if (has_data(v, node->node) && v->replicas > count(r.others))
+			effect_add(effects, EFFECT_WARNING, "volume", v->name,
+				   "will have only %u of %u replicas until another node joins", count(r.others),
+				   v->replicas);
+}
 
 int method_node_removal(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
@@ -361,11 +418,14 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 	row.removal = survey(api, &row.node);
 	row.is_up = method_node_is_up(api, row.node.node);
 	row.is_down = method_node_is_down(api, row.node.node);
-	row.obstacle = check_obstacles(&row.removal, &obstacle) < 0 ? obstacle.text : nullptr;
+	row.is_confirmed = store_removals(api->store) & node_set_of(row.node.node);
+	row.obstacle = check_next_step(&row.removal, &obstacle) < 0 ? obstacle.text : nullptr;
 	row.step = step_of(&row.removal, row.progress);
 	row.nodes_left = count_remaining(&row.removal);
 	if (row.is_down)
 		dry_run_last_snapshots(api, &row.node, &row.effects);
+	else
+		method_node_warn_of_removal(api, &row.node, &row.effects);
 	result_pack(out, &node_removal_result, &row);
 	buf_free(&row.effects);
 	return 0;

@@ -145,6 +145,7 @@ int method_check_dead_node(struct api *api, const struct store_node *node, struc
 
 int method_node_remove(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
+	struct err_remedy evacuate = {.method = "node.evacuate", .param = "remove"};
 	struct command_node_remove body = {0};
 	int rc = get_name(params, body.name, e);
 	struct store_node node;
@@ -156,7 +157,11 @@ int method_node_remove(struct api *api, const struct msgpack_object *params, str
 	change_add(c, &command_node_remove_type, &body);
 	if (node.leaving && method_node_is_up(api, node.node))
 		return method_check_emptied_node(api, &node, e);
-	return method_check_dead_node(api, &node, e);
+	rc = method_check_dead_node(api, &node, e);
+	if (rc == 0 || !method_node_is_up(api, node.node) || witness_is(api, node.node))
+		return rc;
+	memcpy(evacuate.name, node.name, sizeof evacuate.name);
+	return err_remedy(e, rc, &evacuate, ", or empty it with `kedge node remove %s`", node.name);
 }
 
 /* ---- where it is ---- */

@@ -3,6 +3,7 @@
 #include "agent/api/requests/dry_run.h"
 
 #include "agent/api/cluster/departure.h"
+#include "agent/api/cluster/drain.h"
 #include "agent/api/kinds.h"
 #include "agent/api/cluster/members.h"
 #include "agent/api/vms/migration.h"
@@ -279,6 +280,7 @@ static void node_evacuate(const struct call *c)
 	if (has_flag(c->params, "cancel") || !store_node_named(c->api->store, c->name, &node))
 		return;
 	effect_add(c->effects, EFFECT_REMOVE, "node", node.name, "is emptied for its removal from the cluster");
+	method_node_warn_of_removal(c->api, &node, c->effects);
 	method_node_references(c->api, &node, reference_cb, c->effects);
 	dry_run_evacuate(c->api, &node, c->effects);
 }
@@ -437,9 +439,9 @@ int method_dry_run_drain(struct api *api, const struct msgpack_object *params, s
 		return err_set(e, PROTO_E_CONFLICT, "the request does not apply to a witness, which only votes");
 	if (!node_leads(api->node))
 		return err_set(e, PROTO_E_NO_LEADER, "only the leader can tell where the VMs would run");
-	if (!method_node_is_up(api, node.node))
+	if (!method_node_is_up(api, node.node) && !api->caller->is_relayed) /* by that node itself */
 		return err_set(e, PROTO_E_TIMED_OUT, "node '%s' does not respond (kedge node ls)", node.name);
-	if (method_drain_deadline(params, &seconds, e) < 0)
+	if (method_drain_deadline(params, &seconds, e) < 0 || drain_check(api, &node, params, e) < 0)
 		return e->code;
 	dry_run_drain(api, &node, &effects);
 	departure_add_effect(api, &node, &effects);

@@ -12,6 +12,7 @@
 #include "agent/api/objects/events.h"
 #include "agent/api/objects/jobs.h"
 #include "agent/api/kinds.h"
+#include "agent/api/cluster/drain.h"
 #include "agent/api/cluster/members.h"
 #include "agent/api/vms/migration.h"
 #include "agent/api/vms/networks.h"
@@ -504,7 +505,7 @@ const struct method core_methods[] = {
 	 .summary = "Choose the replica to continue with (discards data)"},
 	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack,
 	 .summary = "Confirm that the node is powered off"},
-	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain, .on_core = true,
+	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .local = drain_request, .on_core = true,
 	 .result = &node_drain_result, .summary = "Restart the node's VMs on other nodes"},
 	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain, .on_core = true,
 	 .result = &node_drain_result, .summary = "Let the node accept VMs again"},

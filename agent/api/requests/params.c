@@ -76,6 +76,7 @@ const struct param params_node[] = {
 const struct param params_drain[] = {
 	{"node", PARAM_STRING, .help = "the node's name; by default, the node that receives the request"},
 	{"deadline_sec", PARAM_INTEGER, .help = "shut down the guests that have not migrated after so many seconds"},
+	{"force", PARAM_BOOLEAN, .help = "drain although VMs stay down, or the quorum is lost while the node is off"},
 	{0},
 };
 
@@ -160,6 +161,8 @@ const struct param params_apply[] = {
 	{"prefetch", PARAM_BOOLEAN, .help = "with dry_run: download the images, and respond with not-yet until then"},
 	{"system_disks", PARAM_STRING,
 	 .help = "replace a first disk whose image differs; keep: keep all earlier ones; replace: only the last"},
+	{"leftover_disks", PARAM_STRING, .level = FEATURE_SERVER_RULES,
+	 .help = "if the volume VM.DISK of a new disk exists: refuse, reuse its data, or set-aside a deleted VM's"},
 	{"digests", PARAM_OBJECT, .help = "the SHA-256 of uploaded kernels and initrds, by path"},
 	{"preconditions", PARAM_ARRAY, .help = "{kind, name, revision} each; revision 0: must not exist"},
 	{LAST_ADMIN},

@@ -46,7 +46,6 @@ func (r *resource) isDeleting() bool {
 type applyResult struct {
 	Restart bool
 	Fields  []struct{ Field string }
-	Taken   []struct{ Volume string }
 	prediction
 }
 

@@ -82,6 +82,8 @@ func (ch *change) submit(c *client) error {
 	for _, e := range result.Effects {
 		if e.Effect == "warning" {
 			ch.warn("Check the definition", "%s %s %s", e.Kind, e.Name, e.Text)
+		} else if e.Effect == "move" && e.Kind == "volume" && p.LeftoverDisks == "set-aside" {
+			ch.warn("A deleted VM's disk was set aside", "Volume '%s' %s (kedge volume ls).", e.Name, e.Text)
 		}
 	}
 	if result.Restart && ch.planned["auto_restart"] != true {

@@ -18,6 +18,7 @@ type applyParams struct {
 	DryRun        bool              `json:"dry_run"`
 	Prefetch      bool              `json:"prefetch,omitempty"`
 	SystemDisks   string            `json:"system_disks,omitempty"`
+	LeftoverDisks string            `json:"leftover_disks,omitempty"`
 }
 
 func (f *field) fromDocument(value any) any {

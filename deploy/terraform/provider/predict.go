@@ -41,6 +41,11 @@ func (ch *change) fetchPrediction(c *client, result *prediction) error {
 	p := ch.params(current)
 	ch.addDefaultProject(c, p)
 	p.DryRun = true
+	if ch.kind.name == "vm" {
+		if err := ch.clearLeftoverDisks(c, p); err != nil {
+			return err
+		}
+	}
 	return c.Post("/v1/apply", p, result)
 }
 

@@ -11,8 +11,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"kedge/rest"
 )
 
 func amendDiskSchema(vm *field) {
@@ -144,52 +142,37 @@ func (ch *change) announceDiskFate() {
 
 const volumeInTheWay = "volume '%s' already exists; set reuse_disks = true to use its data, or choose another name"
 
-// clearLeftoverDisks ensures that new disks get new volumes. A new VM has those of a deleted one set aside.
+// leftoverDisksLevel is the cluster feature level that has the parameter leftover_disks.
+const leftoverDisksLevel = 23
+
+// clearLeftoverDisks tells the cluster what becomes of a volume that has the name of a new disk.
 func (ch *change) clearLeftoverDisks(c *client, p *applyParams) error {
-	if ch.planned["reuse_disks"] == true {
-		return nil
-	}
-	names := ownVolumes(ch.planned)
-	if ch.planned["firmware"] == unknown { // the image may need UEFI
-		names = append(names, ch.name()+".firmware")
-	}
-	for _, name := range names {
-		if _, err := ch.setAside(c, name); err != nil {
-			return err
-		}
-	}
-	result, err := c.dryRun(p)
-	for _, taken := range result.Taken { // which also has the disks that the cluster adds
-		if diskIn(ch.planned, taken.Volume)["volume"] != nil {
-			continue
-		} else if isFree, err := ch.setAside(c, taken.Volume); err != nil {
-			return err
-		} else if !isFree {
-			return fmt.Errorf(volumeInTheWay, taken.Volume)
-		}
+	var status struct{ Level int }
+	err := c.Post("/v1/rpc/status", object{"level_only": true}, &status)
+	switch reuses := ch.planned["reuse_disks"] == true; {
+	case err != nil, status.Level < leftoverDisksLevel && (reuses || p.DryRun):
+	case status.Level < leftoverDisksLevel:
+		ch.requireNewVolumes(c, p)
+	case reuses:
+		p.LeftoverDisks = "reuse"
+	case ch.prior == nil:
+		p.LeftoverDisks = "set-aside"
+	default:
+		p.LeftoverDisks = "refuse"
 	}
 	return err
 }
 
-// setAside reports whether the name is free afterwards.
-func (ch *change) setAside(c *client, name string) (isFree bool, err error) {
-	if ch.prior != nil {
-		return false, nil
+// requireNewVolumes does the same below that level. A precondition reports a volume that cannot be set aside.
+func (ch *change) requireNewVolumes(c *client, p *applyParams) {
+	for _, name := range ownVolumes(ch.planned) {
+		if ch.prior == nil {
+			_ = c.call("volume.set_aside", name)
+		}
+		if !slices.Contains(ownVolumes(ch.prior), name) {
+			p.Preconditions = append(p.Preconditions, object{"kind": "volume", "name": name, "revision": 0})
+		}
 	}
-	volume, err := c.get("volumes", name)
-	if volume == nil {
-		return err == nil, err
-	}
-	// The response is lost if the request is repeated, so the volume's name decides.
-	if err = c.call("volume.set_aside", name); rest.IsTransient(err) {
-		return false, err
-	}
-	if volume, err = c.findRenamed(volume); volume == nil || volume.Name == name {
-		return false, err
-	}
-	ch.diagnostics.warn(fmt.Sprintf("Volume '%s' was set aside", name),
-		"Volume '%s' of a deleted VM is now '%s'. To erase it: kedge volume rm %[2]s", name, volume.Name)
-	return true, nil
 }
 
 // awaitDetached waits until the volumes of removed disks can be deleted or attached elsewhere.

@@ -352,7 +352,8 @@ static int apply(struct compose *c, const struct args *args, struct err *e)
 		rc = stack_update_finish(&update, e);
 	if (rc < 0)
 		return rc;
-	plain.must_be_new = update.is_new; /* the pulls can take minutes */
+	plain.must_be_new = update.is_new;                     /* the pulls can take minutes */
+	(void)option_set(&plain, "--leftover-disks", "reuse"); /* they have the stack's label */
 	plain.restarts = &update.restarts;
 	plain.no_wait |= !update.is_new; /* a service may be failing for lack of its restart */
 	if (option_flag(args, "--restart") || confirm_is_wanted(args))

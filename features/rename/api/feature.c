@@ -206,27 +206,33 @@ static const struct result_key set_aside_keys[] = {{"to", RESULT_STRING, FROM(to
 #undef S
 static const struct result set_aside_result = {"VolumeSetAside", set_aside_keys};
 
+/* Its result is that of volume.set_aside. */
+static int add_setting_aside(struct api *api, const struct store_volume *v, struct change *c, struct err *e)
+{
+	struct command_volume_rename rename = {.version = v->version};
+	unsigned number = 0;
+
+	if (check_left_over(api, v, e) < 0)
+		return e->code;
+	do
+		(void)name_derive(rename.to, sizeof rename.to, "%s-old%u", v->name, ++number);
+	while (store_volume(api->store, rename.to, &(struct store_volume){0}));
+	memcpy(rename.id, v->id, sizeof rename.id);
+	change_add(c, &command_volume_rename_type, &rename);
+	effect_add(c->effects, EFFECT_MOVE, "volume", v->name, "is renamed to %s", rename.to);
+	result_encode(&set_aside_result, &rename, &c->result);
+	return 0;
+}
+
 static int set_volume_aside(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	struct command_volume_rename rename = {0};
 	char name[NAME_BYTES_MAX] = "";
 	struct store_volume v;
-	unsigned number = 0;
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	if (!store_volume(api->store, name, &v) || v.deleting)
 		return err_set(e, PROTO_E_NOT_FOUND, "volume '%s' not found (kedge volume ls)", name);
-	if (check_left_over(api, &v, e) < 0)
-		return e->code;
-	do
-		(void)name_derive(rename.to, sizeof rename.to, "%s-old%u", name, ++number);
-	while (store_volume(api->store, rename.to, &(struct store_volume){0}));
-	memcpy(rename.id, v.id, sizeof rename.id);
-	rename.version = v.version;
-	change_add(c, &command_volume_rename_type, &rename);
-	effect_add(c->effects, EFFECT_MOVE, "volume", name, "is renamed to %s", rename.to);
-	result_encode(&set_aside_result, &rename, &c->result);
-	return 0;
+	return add_setting_aside(api, &v, c, e);
 }
 
 struct applied {
@@ -269,4 +275,4 @@ static const struct method methods[] = {
 	{0},
 };
 
-const struct feature rename_feature[] = {{.methods = methods}};
+const struct feature rename_feature[] = {{.methods = methods, .objects.set_aside = add_setting_aside}};

@@ -197,6 +197,7 @@ static int apply_definition(struct revival *r, struct change *c, struct err *e)
 	int rc;
 
 	pack_map(&p);
+	pack_kv_str(&p, "leftover_disks", "reuse");
 	pack_key(&p, "documents");
 	pack_array(&p);
 	pack_document(r, &p);

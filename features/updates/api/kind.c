@@ -177,6 +177,13 @@ bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
 	return n > 0 && u->status.phase == UPDATE_INSTALLING && check_start(api, u, ret_why) < 0;
 }
 
+static void predict_wait(struct plan *plan, const struct store_node *node)
+{
+	if (!updates_report(plan->api, node->node) && !store_node_is_off(node))
+		effect_add(plan->places->effects, EFFECT_BLOCKED, HOST_UPDATE_KIND, plan->name,
+			   "waits for node %s, which is down or lacks kedge-host.socket", node->name);
+}
+
 /* The plan names what a reboot would interrupt now. */
 static int validate(struct plan *plan, struct mistake *)
 {
@@ -189,8 +196,10 @@ static int validate(struct plan *plan, struct mistake *)
 	if (old && digest_of(old) == digest_of(&u.spec) && old->attempt >= u.spec.attempt &&
 	    old->allow_restart == u.spec.allow_restart && (old->schedule[0] || !u.spec.schedule[0]))
 		return 0;
-	for (size_t i = 0, n = update_nodes(plan->api, &u, nodes); i < n; i++)
+	for (size_t i = 0, n = update_nodes(plan->api, &u, nodes); i < n; i++) {
 		set |= power_node_bit(nodes[i].node);
+		predict_wait(plan, &nodes[i]);
+	}
 	site_check_reboot(plan->api, set, &problems);
 	for (size_t i = 0; i < problems.n && i <= POWER_PROBLEMS_MAX; i++) {
 		bool goes_on = u.spec.allow_restart && !problems.is_fatal;

@@ -121,16 +121,6 @@ static int node_versions(const struct args *args, struct err *e)
 
 /* ---- node update ---- */
 
-static int require_report(const struct args *, const char *name, const struct msgpack_object *node, struct err *e)
-{
-	char problem[REASON_BYTES_MAX];
-
-	if (has_report(node))
-		return 0;
-	return err_set(e, PROTO_E_CONFLICT, "nothing was updated: node %s: %s", name,
-		       text_of(node, "problem", problem, sizeof problem));
-}
-
 static const char *name_of(const struct args *args)
 {
 	return option_value(args, "--schedule") ? SCHEDULED : MANUAL;
@@ -265,7 +255,7 @@ static int confirm(const struct args *args, struct err *e)
 	if (!confirmed(args, "update"))
 		return err_set(e, PROTO_E_INVALID,
 			       "node update: not confirmed, nothing was changed (use --yes to confirm)");
-	return each_node(args, require_report, e);
+	return 0;
 }
 
 static int begin(const struct args *args, struct rpc_answer *answer, struct err *e)

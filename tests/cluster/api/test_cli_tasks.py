@@ -84,7 +84,7 @@ class Tasks(test_cli.Case):
         self.do("vm firewall rm web from=", code=INVALID)
         self.do("vm firewall rm web from=any ports=443")
         self.assertRegex(self.do("vm firewall ls web"), r"\AINDEX +FROM +PORTS\n0 +any +22, 53/udp\n\Z")
-        self.assertIn("all inbound connections are allowed", self.on_terminal("vm firewall rm web 0", ""))
+        self.assertIn("allows all inbound connections", self.on_terminal("vm firewall rm web 0", ""))
         self.do("vm nic rm web lan")
         self.assertEqual(self.items("nic", "web") + self.items("firewall", "web"), [])
 

@@ -3,6 +3,7 @@
 
 Each command first runs dry. The dry run must change nothing, end with the same error (or the effect `blocked`),
 and name every stop, restart, removal and erasure that then happens to the cell's VM and disks.
+The same request through REST (conditions_rest.py) must get the same verdict.
 """
 import functools
 import json
@@ -103,9 +104,12 @@ class Cell:
         line = self.fill(line)
         words, before = shlex.split(line), self.footprint()
         dry = self.dry_run(words, text, request)
+        rest = self.site.certificate and self.site.rest(self.options).dry_run(line, text)
         assert self.footprint() == before, f"the dry run of kedge {line} changed {before} to {self.footprint()}"
         done = self.command(words, text)
         error = error_of(done)
+        assert not rest or agrees(rest[0], stand_ins.effects(rest[1] or {}), error), \
+            f"kedge {line}: REST has {rest[0] or 'no error'}, and the CLI {error or 'none'}"
         if dry:
             effects = stand_ins.effects(dry[1] or {})
             assert agrees(dry[0], effects, error), \

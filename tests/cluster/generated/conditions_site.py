@@ -28,6 +28,7 @@ import rpc
 import stand_ins
 import storage_key
 import witnessed
+from conditions_rest import Rest
 
 HOSTS = (1, 2)
 POOL, TARGET, NETWORK, PROJECT, IMAGE = "second", "nas", "back", "shop", "system"
@@ -115,8 +116,8 @@ class Tang(key_servers.Tang):
 
 
 class Site(contextlib.ExitStack):
-    def open(self, name, filesystem=None, libraries=()):
-        """The nodes preload the @libraries."""
+    def open(self, name, filesystem=None, libraries=(), has_rest=False):
+        """The nodes preload the @libraries. With @has_rest, each command is also tried through REST."""
         c = self.c = self.enter_context(Cluster(name, filesystem, libraries))
         self.numbers = iter(range(1, 1000))
         c.apply(1, self.enter_context(Tang(c)).provider("tang"))
@@ -127,6 +128,11 @@ class Site(contextlib.ExitStack):
         os.mkdir(f"{c.root}/{TARGET}")
         self.target = {"kind": "backup-target", "name": TARGET, "type": "directory", "path": f"{c.root}/{TARGET}",
                        "key": "a-key-for-this-test-only-0123456789"}
+        self.certificate = has_rest and c.root + "/rest.kedge"
+        if has_rest:
+            c.kedge(1, "ui")  # which turns HTTP on
+            c.command(1, "cert", "issue", "rest", "--role", "admin", "--output", self.certificate)
+            c.wait_for(self.rest([]).is_up, DEADLINE_S, "HTTP is on")
         self.when_new = self.inventory()
         self.image = pathlib.Path(c.root, "image")
         self.image.write_bytes(CONTENT)
@@ -139,6 +145,10 @@ class Site(contextlib.ExitStack):
             {"kind": "project", "name": PROJECT, "quota": {"vms": 500}, "networks": [NETWORK], "images": [IMAGE]},
             {"kind": "backup-policy", "name": "all", "target": TARGET, "interval": "24h", "keep": {"last": 1},
              "match-labels": BACKED_UP, "include": ["configuration", "volumes", "images"]}))
+
+    def rest(self, options):
+        """A REST client with the rights of a command that has these @options."""
+        return Rest(self.c.node(1), options[1] if options else self.certificate)
 
     def request(self, method, params):
         """(error, result). It is cheaper than the CLI, and likewise repeated during an election."""

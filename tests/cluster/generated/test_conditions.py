@@ -112,7 +112,7 @@ class Case(unittest.TestCase):
     def check(self, plan, filesystem=None):
         """@plan has the names of rows for each condition."""
         with Site() as site:
-            site.open(type(self).__name__, filesystem)
+            site.open(type(self).__name__, filesystem, has_rest=True)
             differences = []
             for name, rows in plan.items():
                 differences += run_cells(site, CONDITIONS[name](site), rows)

@@ -48,7 +48,7 @@ class Replacement(Case):
         vm = self.tf.add("vm", "web", **STOPPED, firmware="uefi", disks=[disk(image="first", size="2MiB")])
         self.tf.apply()
         first = self.volumes("web.")
-        self.assertIn("'web.root' of a deleted VM is now 'web.root-old1'", self.tf.apply("-replace=kedge_vm.web"))
+        self.assertIn("'web.root' is renamed to web.root-old1", self.tf.apply("-replace=kedge_vm.web"))
         second = self.volumes("web.")
         self.assertEqual({name: second[name + "-old1"] for name in first}, first)
         self.tf.run("taint", "kedge_vm.web")
@@ -62,7 +62,7 @@ class Replacement(Case):
         self.put({"kind": "volume", "name": "guest.root", "size": "1MiB"}, {"kind": "project", "name": "apart"},
                  {"kind": "vm", "name": "host", **STOPPED, "disks": [disk()]})
         self.tf.add("vm", "guest", **STOPPED, disks=[disk()])
-        self.assertIn("'guest.root' already exists; set reuse_disks", self.tf.apply(status=1))
+        self.assertIn("'guest.root' already exists; name it", self.tf.apply(status=1))
 
         def status(client, name):
             return client.request("POST", "/v1/rpc/volume.set_aside", {"name": name}).status

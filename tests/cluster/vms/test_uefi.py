@@ -119,9 +119,8 @@ class Windows(Case):
     slow = True
 
     def install(self):
-        done = self.kedge("vm", "create", VM, "--windows", "--cdrom", "installer", "--cdrom", "none", "--disk", "16MiB",
-                          "--memory", "1GiB", "--vcpus", "1", "--network", "lan", "--timeout", "%ds" % BOOT_S)
-        self.assertNotIn("did not ask for a key", done.stderr)
+        self.kedge("vm", "create", VM, "--windows", "--cdrom", "installer", "--cdrom", "none", "--disk", "16MiB",
+                   "--memory", "1GiB", "--vcpus", "1", "--network", "lan", "--timeout", "%ds" % BOOT_S)
         node, picture = self.c.node(1), self.c.root + "/screen.png"
         proxy = subprocess.Popen(node.inside([harness.BUILD + "/kedge", "vm", "screen", VM, "--json"]), text=True,
                                  stdout=subprocess.PIPE, env={**os.environ, "KEDGE_DIR": node.dir})

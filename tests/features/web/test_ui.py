@@ -133,14 +133,12 @@ class Pages(UiCase):
             b.click("Evacuate and remove")
             b.shows("Volume pair will have only 1 of 2 replicas", "dialog")
             b.click("Start removal")
-        start()
+        c.call(1, "node.evacuate", name="n2", session=7, num=1)
         b.click("Cancel removal")
         b.wait(lambda: not b.find("[data-removal]"), "the removal is cancelled")
         b.shows("pair 2 of 2 in sync", "main")
         start()
-        b.click("Drain now")
-        b.click("Remove now")
-        b.wait(lambda: b.text("h1") == "Nodes" or b.find("dialog .danger").click(), "the removal is accepted")
+        c.wait_for(lambda: len(c.status()["nodes"]) == 1, 90, "the cluster has removed n2")
         self.assertEqual([node["name"] for node in c.status()["nodes"]], ["n1"])
 
     def test_disk_errors(self):

@@ -44,6 +44,13 @@ options:
       - If omitted, it is false for C(present), and true for C(started), C(stopped) and C(restarted).
     type: bool
     version_added: 0.12.0
+  leftover_disks:
+    description:
+      - What becomes of the disks that a deleted VM of the same name has left, like C(kedge apply --leftover-disks).
+      - If omitted, a VM with an image or a CD-ROM is refused.
+    type: str
+    choices: [refuse, reuse, set-aside]
+    version_added: 0.13.0
   allow_restart:
     description:
       - Restart a VM whose definition is not in effect without that, even if an earlier run has changed it.
@@ -309,6 +316,8 @@ def apply(kedge: Kedge, documents: Documents, dry_run: bool) -> list[Change]:
     command = ["apply", "-f", params["src"] or "-"]
     if params["state"] in POWER_STATES if params["merge"] is None else params["merge"]:
         command.append("--merge")
+    if params["leftover_disks"]:
+        command += ["--leftover-disks", params["leftover_disks"]]
     answer = kedge.run(*command, *(["--dry-run"] if dry_run else ["--wait"] if params["wait"] else []), text=text)
     changes: list[Change] = answer["changes"]
     objects = answer.get("objects", [])
@@ -500,6 +509,7 @@ def main() -> None:
             "src": {"type": "path"},
             "state": {"type": "str", "choices": ["present", "absent", *POWER_STATES], "default": "present"},
             "merge": {"type": "bool"},
+            "leftover_disks": {"type": "str", "choices": ["refuse", "reuse", "set-aside"]},
             "allow_restart": {"type": "bool", "default": False},
             "wait": {"type": "bool", "default": True},
             "context": {"type": "path"},

@@ -7,10 +7,10 @@ import { fromDraft } from './document';
 import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
-import { removal } from './members';
+import { forecastView, removal } from './members';
 import { isMoving } from './migration';
 import { effectsView, effectTexts } from './outcome';
-import { drainForecast, query } from './query';
+import { query } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
 import { taskButton } from './tasks';
@@ -25,6 +25,8 @@ interface Wording {
   /** The objects that it also affects. */
   affected?(names: string[]): string[];
   warning?(names: string[]): string | undefined;
+  /** The server's dry run. */
+  forecast?(names: string[]): Child;
   isImmediate?: boolean;
   isDestructive?: boolean;
   /** The method ignores idempotency keys. */
@@ -111,8 +113,7 @@ const WORDINGS: Record<string, Wording> = {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes; those that cannot are shut down and restarted there. ' +
       'It accepts none until it is undrained or rebooted.',
-    affected: ([name]) => state.status?.vms.filter(vm => vm.node === name).map(vm => vm.name) ?? [],
-    warning: ([name = '']) => drainForecast(name)?.warning,
+    forecast: ([node = '']) => forecastView('node.drain', { node, force: true }),
   },
   'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' && !node.leaving },
   'node.set_aside': {
@@ -276,7 +277,7 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
     body: () => {
       const warning = wording.warning?.(names);
       return [names.length > 1 && chips(names), h('p', {}, wording.text ?? capitalize(action.description ?? '')),
-        chips(wording.affected?.(names) ?? []), warning && note('warn', warning), form.view()];
+        chips(wording.affected?.(names) ?? []), warning && note('warn', warning), wording.forecast?.(names), form.view()];
     },
   });
 }

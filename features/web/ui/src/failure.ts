@@ -18,6 +18,7 @@ export type Repeat = (send: <T>(requests: () => Promise<T>) => Promise<T>) => un
 function controlFor(error: unknown, repeat?: Repeat): Child {
   if (!(error instanceof ApiError) || !error.remedy) return null;
   if (error.remedy.method) return remedyButton(error.remedy);
+  if (repeat && error.remedy.params.leftover_disks) return button('Set the old disks aside', () => repeat(requests => withConsent(error, requests)));
   const isConsent = Object.values(error.remedy.params).every(value => value === true);
   return repeat && isConsent && button('Proceed anyway', () => repeat(requests => withConsent(error, requests)), { class: 'danger' });
 }

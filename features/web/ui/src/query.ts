@@ -118,17 +118,6 @@ export function tasks(limit: number, maxAgeMs: number): Query<{ active: number; 
   return query(`task.list ${limit}`, maxAgeMs, () => read('task.list', { limit }));
 }
 
-interface DrainForecast { drain_blockers?: { vm: string; reason: string }[]; departure_reason?: string | null }
-
-/** A sentence for each VM that a drain would leave without a node, and one for the quorum. Undefined until that is known. */
-export function drainForecast(name: string): { warning: string; strandsVms: boolean } | undefined {
-  const { data } = query(`node.show ${name}`, 2000, () => read<DrainForecast>('node.show', { name }));
-  if (!data) return undefined;
-  const stranded = (data.drain_blockers ?? []).map(({ vm, reason }) => `No other node can run ${vm}: ${reason}.`);
-  const departure = data.departure_reason ? [`${name} ${data.departure_reason}.`] : [];
-  return { warning: [...stranded, ...departure].join('\n'), strandsVms: stranded.length > 0 };
-}
-
 export function failovers(vm?: string): Query<Failover[]> {
   return query(`failover.list ${vm}`, 5000,
     async () => (await rpc<{ failovers: Failover[] }>('failover.list', { vm })).failovers);

@@ -31,12 +31,16 @@ function isRestricted(session: Login): boolean {
   return session.totp === 'required' || !!session.must_change_password;
 }
 
+/** The fields with which a new VM begins. */
+interface Presets { memory: string; windows: { vcpus: string; memory: string; disk_gib: number; fields: Doc } }
+
 export const state = {
   /** Undefined until the server has responded, null without a session. */
   session: undefined as Login | null | undefined,
   /** Why the login page is shown, or why nothing is. */
   notice: '',
   kinds: [] as Kind[],
+  presets: {} as Presets,
   status: undefined as Status | undefined,
   /** Oldest first. */
   events: [] as ClusterEvent[],
@@ -218,8 +222,8 @@ function watch(): void {
 /** A closed WebSocket does not tell whether the session or the connection was lost, so each attempt checks. */
 export async function resume(): Promise<void> {
   try {
-    const [session, schema] = await Promise.all([loadSession(), call<{ kinds: Kind[] }>('GET', path('schema'), { isForHub: true })]);
-    Object.assign(state, { session, kinds: schema.kinds, notice: '' });
+    const [session, schema] = await Promise.all([loadSession(), call<{ kinds: Kind[]; presets: Presets }>('GET', path('schema'), { isForHub: true })]);
+    Object.assign(state, { session, kinds: schema.kinds, presets: schema.presets, notice: '' });
     rolesReadAt = Date.now();
     if (session.idle_timeout_sec) setPreference(REAUTHENTICATE, 'yes');
     if (isRestricted(session)) disconnect();

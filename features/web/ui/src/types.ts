@@ -60,7 +60,7 @@ export interface Alert {
 export interface Power { operation: 'shutdown' | 'reboot'; is_update?: boolean; stays_off?: boolean; active: boolean; text: string }
 
 export interface Status {
-  cluster: string; id: string; node: string; quorum: boolean; may_fail: string | null;
+  cluster: string; id: string; node: string; quorum: boolean; may_fail: string | null; level?: number;
   nodes: ClusterNode[]; vms: Vm[]; volumes: Volume[]; alerts: Alert[]; silences?: Silence[]; power?: Power | null;
 }
 

@@ -36,9 +36,10 @@ function trafficOf(rule: Doc): string {
   return [rule.protocol, portsOf(rule)].filter(Boolean).join(' ') || 'all traffic';
 }
 
-/** A new rule that denies goes first, because it is usually an exception from a wider one. */
-function withRule(rules: Doc[], old: Doc | undefined, next: Doc): Doc[] {
-  return !old && next.deny ? [next, ...rules] : replaced(rules, old, next);
+/** As `--before` of the CLI. */
+function withRule(rules: Doc[], old: Doc | undefined, next: Doc, before: unknown): Doc[] {
+  const at = String(before ?? '') === '' ? rules.length : Number(before);
+  return old ? replaced(rules, old, next) : [...rules.slice(0, at), next, ...rules.slice(at)];
 }
 
 function editRule(subject: Subject, direction: Direction, rule?: Doc): void {
@@ -46,18 +47,18 @@ function editRule(subject: Subject, direction: Direction, rule?: Doc): void {
   amend(subject, {
     title: `${rule?.deny ? 'Deny' : 'Allow'} ${name} traffic`, confirm: rule ? 'Save' : 'Add', required: [key],
     initial: { [key]: rule?.[key] ?? 'any', ports: portsOf(rule), protocol: rule?.protocol, deny: rule?.deny },
-    text: values => !values.deny && allowing(subject.spec, direction).length === 0
-      && note('warn', `With this first rule, all other ${name} connections are blocked.`),
     fields: () => ({
       [key]: { title: peer, description: 'an IP address, a subnet such as 192.168.1.0/24, or any' },
       ports: { description: 'TCP unless /udp is added; leave it blank for all traffic', 'x-kedge-example': '22, 443, 8000-8100, 53/udp' },
       protocol: { description: 'such as udp, icmp or esp; leave it blank for any' },
       deny: { type: 'boolean', description: 'block this traffic instead of allowing it' },
+      before: !rule && itemsOf(subject.spec, 'firewall').length > 0
+        && { type: 'integer', minimum: 0, title: 'Before rule', description: 'the first matching rule decides; 0 puts it first, and blank last' },
     }),
     change: values => {
       const ports = String(values.ports ?? '').match(/[^\s,]+/g)?.map(port => ({ port }));
       const protocol = String(values.protocol ?? '').trim() || undefined, deny = values.deny || undefined;
-      return { firewall: withRule(itemsOf(subject.spec, 'firewall'), rule, { ...rule, [key]: String(values[key]).trim(), ports, protocol, deny }) };
+      return { firewall: withRule(itemsOf(subject.spec, 'firewall'), rule, { ...rule, [key]: String(values[key]).trim(), ports, protocol, deny }, values.before) };
     },
   });
 }
@@ -65,11 +66,7 @@ function editRule(subject: Subject, direction: Direction, rule?: Doc): void {
 function removeRule(subject: Subject, direction: Direction, rule: Doc): void {
   amend(subject, {
     title: `Remove an ${direction.name} rule`, confirm: 'Remove', isDestructive: true,
-    text: () => [
-      h('p', {}, `It ${rule.deny ? 'denies' : 'allows'} ${trafficOf(rule)} ${direction.key} ${rule[direction.key]}.`),
-      !rule.deny && allowing(subject.spec, direction).length === 1 && note('warn',
-        `Without this last rule, all ${direction.name} connections are allowed${rulesOf(subject.spec, direction).length > 1 ? ' unless a rule denies them' : ''}.`),
-    ],
+    text: () => h('p', {}, `It ${rule.deny ? 'denies' : 'allows'} ${trafficOf(rule)} ${direction.key} ${rule[direction.key]}.`),
     change: () => ({ firewall: replaced(itemsOf(subject.spec, 'firewall'), rule) }),
   });
 }

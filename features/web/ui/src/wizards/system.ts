@@ -5,19 +5,17 @@ import { bytes } from '../format';
 import { isIso } from '../images';
 import { images } from '../query';
 import { pageOf } from '../route';
-import { Doc, Image } from '../types';
+import { state } from '../state';
+import { Image } from '../types';
 import { Chosen } from '../upload';
 import { hashPassword } from './crypt';
 import { Answers, linesOf, Option, sizeInBytes } from './fields';
-import { answerBootPrompt } from './installer';
 import { ENCRYPTED, settingQuestions, sizeQuestions, sizeText, Source, vmDocument, vmSummary } from './machine';
 import { catalogQuestions, imageOptions, isMissing, Medium, mediumOf } from './media';
 import { Review } from './review';
 import { Questions } from './wizard';
 import { Definition, dryRun } from './work';
 
-/** As `kedge vm create --windows`. */
-const WINDOWS: Doc = { devices: 'compatible', firmware: 'uefi', 'secure-boot': true, tpm: true, clock: 'local', hyperv: true, 'on-shutdown': 'stop' };
 const FIRMWARE: Option[] = [['', 'Automatic'], ['bios', 'BIOS'], ['uefi', 'UEFI']];
 export const DEVICES: Option[] = [['', 'virtio'], ['compatible', 'SATA and e1000e'], ['scsi', 'virtio-scsi'], ['legacy', 'IDE and e1000']];
 const USER_DATA = 'user-data';
@@ -33,9 +31,10 @@ function diskImage(answers: Answers): Image | undefined {
 
 function* machineQuestions(answers: Answers, chosen?: Chosen): Questions {
   const isWindows = answers.source === 'windows', needed = diskImage(answers)?.size ?? chosen?.size ?? 0;
-  yield* isWindows ? sizeQuestions('2', '4GiB') : sizeQuestions('1', hasInstaller(answers) ? '2GiB' : '1GiB');
+  const { memory, windows } = state.presets;
+  yield* isWindows ? sizeQuestions(windows.vcpus, windows.memory) : sizeQuestions('1', hasInstaller(answers) ? '2GiB' : memory);
   yield {
-    name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? 64 : 10, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
+    name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? windows.disk_gib : 10, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
     help: 'It can grow later, but not shrink.',
     about: /^disks\.\d+\.size$/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
   };
@@ -79,7 +78,7 @@ function definition(answers: Answers, medium: string | undefined, passwordHash =
   const { user, password, keys, firmware, devices, drivers } = answers, disk = { name: 'root', size: answers.disk, encrypted: answers.encrypted && true };
   if (hasInstaller(answers)) {
     const cdrom = [medium ?? 'none', ...drivers ? [drivers] : []];
-    return { documents: [vmDocument(answers, { disks: [disk], cdrom, firmware, devices, ...answers.source === 'windows' && WINDOWS })] };
+    return { documents: [vmDocument(answers, { disks: [disk], cdrom, firmware, devices, ...answers.source === 'windows' && state.presets.windows.fields })] };
   }
   return {
     documents: [vmDocument(answers, {
@@ -128,12 +127,11 @@ export function systemSource(typed: Answers): Source {
     plan: answers => dryRun(definition(answers, isMissing(answers) ? undefined : mediumOf(answers))),
     review: answers => ({ ...review(answers), before: medium.plan(answers) }),
     async run(answers, work) {
-      const { name = '', start, source, password } = answers;
+      const { name = '', start, password } = answers;
       const planned = definition(answers, mediumOf(answers), password && await hashPassword(password));
       await medium.provide(answers, work);
       work.begin(`Creating ${name}`);
       await work.create(planned);
-      if (start && source === 'windows') void answerBootPrompt(name);
       return { name, message: `Created VM ${name}`, page: start ? pageOf('vm', name, hasInstaller(answers) ? 'screen' : 'console') : pageOf('vm', name) };
     },
   };

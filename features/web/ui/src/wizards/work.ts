@@ -4,19 +4,22 @@ import { ApiError, call, path, rpc } from '../api';
 import { Child, redraw } from '../dom';
 import { capitalize, progressText } from '../format';
 import { isActive, jobDetail } from '../jobs';
+import { state } from '../state';
 import { Change, Doc, Job, Plan, Resource } from '../types';
 
 const POLL_MS = 700;
 const REPLICATION_MS = 10e3;
+const LEFTOVER_DISKS_LEVEL = 23;
 
 export interface Definition { documents: Doc[]; files?: Record<string, string> }
 export interface DryRun extends Plan { changes: Change[] }
 
-/** Revision 0 means "must not exist". A new VM would otherwise take over the volumes that a deleted namesake has left. */
+/** Revision 0 means "must not exist". Below that level, only such a condition keeps a VM from getting a deleted namesake's disks. */
 function request({ documents, files }: Definition): Doc {
-  const preconditions = documents.flatMap(({ kind, name, disks }) => [
-    { kind, name, revision: 0 }, ...((disks ?? []) as Doc[]).map(disk => ({ kind: 'volume', name: `${name}.${disk.name}`, revision: 0 }))]);
-  return { documents, files, preconditions };
+  const setsAside = (state.status?.level ?? 0) >= LEFTOVER_DISKS_LEVEL;
+  const volumes = documents.flatMap(({ name, disks = [] }) => (disks as Doc[]).map(disk => ({ kind: 'volume', name: `${name}.${disk.name}` })));
+  const preconditions = [...documents, ...setsAside ? [] : volumes].map(({ kind, name }) => ({ kind, name, revision: 0 }));
+  return { documents, files, preconditions, leftover_disks: setsAside ? 'set-aside' : undefined };
 }
 
 export function dryRun(definition: Definition): Promise<DryRun> {

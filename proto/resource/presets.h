@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields with which `kedge vm create` and the web UI begin a VM. /v1/schema publishes them. */
+#ifndef KEDGE_RESOURCE_PRESETS_H
+#define KEDGE_RESOURCE_PRESETS_H
+
+#define PRESET_MEMORY "1GiB"
+
+/* The minimums of Windows 11. */
+#define PRESET_WINDOWS_VCPUS    "2"
+#define PRESET_WINDOWS_MEMORY   "4GiB"
+#define PRESET_WINDOWS_DISK_GIB 64
+
+/* What Windows needs without further drivers, as X(FIELD, VALUE). A value is both YAML and JSON. */
+#define PRESET_WINDOWS_FIELDS(X)       \
+	X("devices", "\"compatible\"") \
+	X("firmware", "\"uefi\"")      \
+	X("secure-boot", "true")       \
+	X("tpm", "true")               \
+	X("clock", "\"local\"")        \
+	X("hyperv", "true")            \
+	X("on-shutdown", "\"stop\"")
+
+#endif

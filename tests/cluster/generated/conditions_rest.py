@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a user of the REST API would send instead of each command of conditions_operations.py, as a dry run.
+
+The requests are written from the manual, and not recorded from the CLI. So a rule that only one of them meets shows
+as two different verdicts.
+"""
+import re
+from collections.abc import Callable
+from typing import Any
+
+import traffic
+import web
+
+Json = dict[str, Any]
+
+# A command's pattern, its method, and the parameters besides the pattern's named groups.
+CALLS: list[tuple[str, str, Json]] = [
+    (r"vm (start|stop|kill|restart|isolate|reconnect|undelete|encrypt) (?P<name>\S+)", r"vm.\1", {}),
+    (r"vm move (?P<name>\S+)", "vm.move", {}),
+    (r"vm move (?P<name>\S+) --cancel", "vm.cancel_move", {}),
+    (r"vm rename (?P<name>\S+) (?P<to>\S+)", "vm.rename", {}),
+    (r"vm erase (?P<name>\S+)", "vm.erase", {}),
+    (r"vm erase (?P<name>\S+) --after 0", "vm.erase", {"after_sec": 0}),
+    (r"vm erase (?P<name>\S+) --cancel", "vm.erase", {"cancel": True}),
+    (r"vm clone (?P<name>[^@ ]+) (?P<as>\S+)", "backup.clone", {}),
+    (r"(?P<kind>vm|volume|network|secret) rm (?P<name>\S+)", "delete", {}),
+    (r"volume (detach|unexport|verify|encrypt) (?P<name>\S+)", r"volume.\1", {}),
+    (r"volume set-aside (?P<name>\S+)", "volume.set_aside", {}),
+    (r"volume attach (?P<name>\S+) (?P<vm>\S+)", "volume.attach", {}),
+    (r"volume export (?P<name>\S+) --node (?P<node>\S+)", "volume.export", {}),
+    (r"snapshot create (?P<name>\S+) (?P<snapshot>\S+)", "backup.run", {"target": "builtin"}),
+    (r"backup (run|verify) (?P<name>\S+) --target (?P<target>\S+)", r"backup.\1", {}),
+    (r"image rm (?P<name>\S+)", "image.rm", {}),
+    (r"node drain (?P<node>\S+) --deadline 1s", "node.drain", {"deadline_sec": 1}),
+    (r"node set-aside (?P<name>\S+)", "node.set_aside", {}),
+    (r"node take-back (?P<name>\S+)", "node.take_back", {}),
+    (r"site shutdown --keep-on", "site.shutdown", {"confirm": True, "keep_on": True}),
+    (r"site resume", "site.resume", {}),
+    (r"encryption rewrap", "encryption.rewrap", {}),
+]
+
+# A command's pattern, whose first group names the object, its collection, and the fields that it gives a spec.
+EDITS: list[tuple[str, str, Callable[..., Json]]] = [
+    (r"vm set (\S+) memory=(\S+)", "vms", lambda spec, memory: {"memory": memory}),
+    (r"vm set (\S+) project=(\S+)", "vms", lambda spec, project: {"project": project}),
+    (r"vm nic add (\S+) (\S+)", "vms", lambda spec, name: {"networks": [*spec["networks"], {"network": name}]}),
+    (r"vm disk add (\S+) (\S+) --size (\S+)", "vms",
+     lambda spec, name, size: {"disks": [*spec["disks"], {"name": name, "size": size}]}),
+    (r"volume set (\S+) size=(\S+) active-size=(\S+)", "volumes",
+     lambda spec, size, active: {"size": size, "active-size": active}),
+    (r"volume set (\S+) pool=(\S+)", "volumes", lambda spec, pool: {"pool": pool}),
+    (r"volume set (\S+) replicas=1 nodes=(\S+)", "volumes", lambda spec, node: {"replicas": 1, "nodes": [node]}),
+]
+
+
+class Rest:
+    def __init__(self, node: Any, certificate: str) -> None:
+        self.namespace, self.client = node.namespace, web.Client(node, certificate=certificate)
+
+    def is_up(self) -> bool:
+        with traffic.inside(self.namespace):
+            return self.client.is_up()
+
+    def dry_run(self, line: str, text: str) -> tuple[Json | None, Json | None] | None:
+        """Returns (error, result), or None if the tables lack the command."""
+        with traffic.inside(self.namespace):
+            response = self.send(re.sub(" --(no-)?wait", "", line), text)
+        if not response:
+            return None
+        return (None, response.json) if response.status == 200 else (response.error, None)
+
+    def send(self, line: str, text: str) -> web.Response | None:
+        if line == "apply -f -":
+            return self.client.request("POST", "/v1/apply?dry_run=true", text)
+        for pattern, method, more in CALLS:
+            if match := re.fullmatch(pattern, line):
+                params = {key: value for key, value in match.groupdict().items() if value}
+                return self.client.request("POST", "/v1/rpc/dry_run." + match.expand(method), {**params, **more})
+        for pattern, collection, change in EDITS:
+            if match := re.fullmatch(pattern, line):
+                return self.edit(f"/v1/{collection}/{match[1]}", lambda spec: change(spec, *match.groups()[1:]))
+        return None
+
+    def edit(self, path: str, change: Callable[[Json], Json]) -> web.Response:
+        current = self.client.request("GET", path)
+        if current.status != 200:
+            return current
+        spec = current.json["spec"]
+        return self.client.request("PUT", path + "?dry_run=true", {**spec, **change(spec)})
