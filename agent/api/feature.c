@@ -2,6 +2,7 @@
  * Keeps the features' state, and combines the results of their hooks. */
 #include "agent/api/feature.h"
 #include "agent/job/attempt.h"
+#include "agent/api/vms/system_disk.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -122,5 +123,7 @@ const struct job_kind *features_job_kind(const char *name)
 		for (const struct job_kind *const *kind = (*f)->jobs; *kind; kind++)
 			if (strcmp((*kind)->name, name) == 0)
 				return *kind;
+	if (strcmp(system_disk_job.name, name) == 0)
+		return &system_disk_job;
 	return strcmp(job_image_download.name, name) == 0 ? &job_image_download : NULL;
 }

@@ -16,6 +16,7 @@ struct job_attempt {
 	struct buf files;                /* the digests of the files that it has stored */
 	char result[JOB_TEXT_BYTES_MAX]; /* visible to viewers */
 	struct job_control control;
+	struct pending_call call; /* for a job_client without @cancel, which abandons no request */
 };
 
 struct job_kind {

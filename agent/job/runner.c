@@ -179,6 +179,7 @@ static void release(struct slot *s)
 	buf_free(&s->attempt.spec);
 	buf_free(&s->attempt.effect);
 	buf_free(&s->attempt.files);
+	pending_call_forget(&s->attempt.call);
 	s->state = SLOT_FREE;
 }
 

@@ -283,7 +283,7 @@ struct fleet_record {
 	char tolerated[FLEET_ALERT_SET_BYTES]; /* those before the first version that has not passed */
 	bool is_unproven;                      /* a version was applied, and none has passed since */
 	char objects[FLEET_OBJECTS_BYTES];     /* an old record has them only while it soaks */
-	char stopped[FLEET_ALERT_SET_BYTES];   /* "NAME " for each VM that was stopped for a new system disk */
+	char stopped[FLEET_ALERT_SET_BYTES];   /* not empty while system disks are being replaced */
 	bool converges;                        /* set by every offer; release 0.12 reads it after a rollback */
 	bool is_applied;                       /* this version */
 };

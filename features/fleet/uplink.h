@@ -103,8 +103,8 @@ bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct
 
 /* uplink_apply.c. PROTO_E_NOT_YET: it waits for a download, a permit or a VM to stop. */
 int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e);
-/* Start the VMs that were stopped for a new system disk. @t is NULL unless it was applied. */
-void uplink_start_stopped(struct uplink *u, struct fleet_record *r, const struct task *t);
+/* Stop waiting for the replacement of system disks. */
+void uplink_end_replacement(struct uplink *u, struct fleet_record *r);
 /* Try again to delete @unpruned, and describe the first that remains, or set "". */
 void uplink_prune_again(struct uplink *u, struct held *held, char ret[REASON_BYTES_MAX]);
 /* Describe how the site differs from @t, or set "". False: that is unknown for now. */

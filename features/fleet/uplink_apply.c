@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define REPLACING "*" /* in fleet_record.stopped: the site's jobs are replacing system disks */
+
 enum submission { SUBMIT_COMPARE, SUBMIT_PREPARE, SUBMIT_APPLY };
 
 static bool says(const struct msgpack_object *map, const char *key, const char *value)
@@ -117,54 +119,26 @@ static int act_on(struct uplink *u, const char *method, const char *kind, const 
 	return e->code;
 }
 
-static bool is_to_stay_stopped(const struct task *t, const char *vm)
+/* The previous release has stopped the VMs itself, and has recorded their names. */
+void uplink_end_replacement(struct uplink *u, struct fleet_record *r)
 {
-	const struct msgpack_object *doc;
-	struct buf rendered = {0};
-	struct pack p = {.out = &rendered};
-	struct unpack u = {0};
-	bool stays = false;
-
-	pack_map(&p);
-	if (fleet_render(t->offer.documents, unpack_key(t->context, "values"), &p, &(struct err){0}) == 0) {
-		pack_end(&p);
-		(void)fleet_open(&u, fleet_view(&rendered));
-	}
-	for (size_t i = 0; (doc = unpack_at(unpack_key(u.root, "documents"), i)); i++)
-		stays |= says(doc, "kind", "vm") && says(doc, "name", vm) && says(doc, "run", "false");
-	unpack_free(&u);
-	buf_free(&rendered);
-	return stays;
-}
-
-void uplink_start_stopped(struct uplink *u, struct fleet_record *r, const struct task *t)
-{
-	const char *list = r->stopped;
+	const char *list = strcmp(r->stopped, REPLACING) == 0 ? "" : r->stopped;
 	char vm[NAME_BYTES_MAX];
 
 	for (int n = 0; sscanf(list, "%63s %n", vm, &n) == 1; list += n)
-		if (!(t && is_to_stay_stopped(t, vm)) &&
-		    call_is_transient(act_on(u, "vm.start", NULL, vm, &(struct err){0})))
+		if (call_is_transient(act_on(u, "vm.start", NULL, vm, &(struct err){0})))
 			return;
 	r->stopped[0] = '\0';
 }
 
-/* The names are committed first, so that the next process starts them again. */
-static int stop_vms(struct uplink *u, struct fleet_record *r, const struct msgpack_object *effects, struct err *e)
+static bool replaces_disk(const struct msgpack_object *result)
 {
 	const struct msgpack_object *effect;
-	char vm[NAME_BYTES_MAX];
-	size_t n = 0;
 
-	for (size_t i = 0; (effect = unpack_at(effects, i)) && n + sizeof vm < sizeof r->stopped; i++)
-		if (says(effect, "text", EFFECT_TEXT_NEW_DISK) && unpack_str(unpack_key(effect, "name"), vm, sizeof vm))
-			n += (size_t)snprintf(r->stopped + n, sizeof r->stopped - n, "%s ", vm);
-	if (n > 0)
-		uplink_save(u);
-	for (int used = 0, at = 0; sscanf(r->stopped + at, "%63s %n", vm, &used) == 1; at += used)
-		if (act_on(u, "vm.stop", NULL, vm, e) < 0)
-			return e->code;
-	return 0;
+	for (size_t i = 0; (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
+		if (says(effect, "text", EFFECT_TEXT_NEW_DISK))
+			return true;
+	return false;
 }
 
 /* A host update, a container's new image and a new system disk take effect with the apply, so the whole offer needs a
@@ -190,17 +164,16 @@ static int prepare(struct uplink *u, struct fleet_record *r, const struct task *
 {
 	struct uplink_answer answer;
 	struct err disruption = {0};
+	const struct msgpack_object *plan = submit(u, t, SUBMIT_PREPARE, &answer);
 
-	r->result.wants_permit = false;
-	if (r->stopped[0])
-		return 0;
-	find_disruption(t, submit(u, t, SUBMIT_PREPARE, &answer), &disruption);
 	*e = answer.error;
+	if (r->stopped[0] && replaces_disk(plan))
+		(void)err_set(e, PROTO_E_CONFLICT, "a system disk was not replaced (kedge job ls at the site)");
+	else if (!r->stopped[0])
+		find_disruption(t, plan, &disruption);
 	r->result.wants_permit = disruption.code && clock_boottime() >= u->soaks[r - u->records].permit_ends;
 	if (r->result.wants_permit)
 		*e = disruption;
-	else if (disruption.code)
-		(void)stop_vms(u, r, unpack_key(answer.opened.root, "effects"), e);
 	uplink_answer_free(&answer);
 	return e->code;
 }
@@ -276,6 +249,11 @@ int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t,
 	*e = answer.error;
 	if (!e->code && unpack_key(t->context, "prunes"))
 		prune(u, &u->held[r - u->records], earlier, (char[REASON_BYTES_MAX]){0});
+	if (!e->code && replaces_disk(answer.opened.root)) { /* the soak begins once they are in place */
+		text_fit(r->stopped, sizeof r->stopped, REPLACING);
+		uplink_save(u);
+		(void)err_set(e, PROTO_E_NOT_YET, "system disks are being replaced");
+	}
 	uplink_answer_free(&answer);
 	return e->code;
 }

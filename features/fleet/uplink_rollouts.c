@@ -72,7 +72,7 @@ static void judge(struct uplink *u, struct fleet_record *r, const struct msgpack
 
 static void forget(struct uplink *u, struct fleet_record *r)
 {
-	uplink_start_stopped(u, r, NULL);
+	uplink_end_replacement(u, r);
 	buf_free(&u->held[r - u->records].offer);
 	u->held[r - u->records] = (struct held){0};
 	*r = (struct fleet_record){0};
@@ -99,7 +99,7 @@ static struct fleet_record *find_record(struct uplink *u, uint64_t uid, const st
 
 static void begin(struct uplink *u, struct fleet_record *r, const struct task *t)
 {
-	uplink_start_stopped(u, r, NULL);
+	uplink_end_replacement(u, r);
 	r->result = (struct fleet_result){.uid = t->offer.uid,
 					  .digest = t->offer.digest,
 					  .cause = FLEET_CAUSE_OTHER,
@@ -217,7 +217,7 @@ static void attempt(struct uplink *u, struct fleet_record *r, const struct task 
 	}
 	if (call_is_transient(rc) && rc != PROTO_E_UNREACHABLE)
 		return;
-	uplink_start_stopped(u, r, rc == 0 ? t : NULL);
+	uplink_end_replacement(u, r);
 	if (rc == 0)
 		note_applied(u, r, t);
 	else if (err_is(&e, DETAIL_REFERENCE))
@@ -232,7 +232,7 @@ static bool is_unapplied(const struct fleet_record *r)
 	       (r->result.outcome == FLEET_REFUSED && !r->is_applied && r->result.cause != FLEET_CAUSE_VALUE);
 }
 
-/* Once VMs are stopped, the site finishes without the hub. */
+/* Once system disks are being replaced, the site finishes without the hub. */
 static bool is_due(const struct uplink *u, const struct fleet_record *r)
 {
 	const struct soak *soak = &u->soaks[r - u->records];
@@ -295,7 +295,7 @@ bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status)
 		bool was_updating = u->soaks[r - u->records].is_updating;
 
 		if (r->stopped[0] && (!is_unapplied(r) || u->held[r - u->records].offer.len == 0))
-			uplink_start_stopped(u, r, NULL);
+			uplink_end_replacement(u, r);
 		/* A host update raises alerts as it drains and reboots nodes. */
 		if (r->result.outcome == FLEET_SOAKING && watch_objects(u, r) && !was_updating &&
 		    !u->soaks[r - u->records].is_updating)

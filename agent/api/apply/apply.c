@@ -327,6 +327,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 	if (rc < 0)
 		return rc;
 	changed = !exists || !is_same(&v, &old.spec) || old.deleting;
+	a->places.vm.run = v.run;
 	rc = admit(api, doc, where, &v, changed, c, e);
 	if (rc == 0)
 		rc = add_parts(api, doc, where, &v, exists ? &old : NULL, &a->places, &rest, &parts_changed,

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The images of new volumes, and the replacement of a system disk.
  *
- * If a request allows it, another image on the first disk of a stopped VM replaces that disk. The old volume VM.DISK is
+ * If a request allows it, another image on the first disk of a VM replaces that disk. The old volume VM.DISK is
  * detached and renamed to VM.DISK-IMAGE in the entry that creates the new one. A return to that image renames it back.
- * A guest finds its volumes by name, also when it reconnects, so nothing is renamed while the VM is placed. */
+ * While the VM is placed, the new volume gets such a name instead, and a job exchanges the two. */
 #include "agent/api/apply/apply_image.h"
 
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_encrypted.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/apply/spec.h"
+#include "agent/api/vms/system_disk.h"
 #include "base/container_names.h"
-#include "base/derive.h"
 #include "proto/effects.h"
-#include "store/vms/rename.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -68,28 +67,14 @@ bool apply_replaces_disk(const struct apply_places *places, const struct wanted 
 	       !container_is_read_once(old->name);
 }
 
-static void name_aside(const char *volume, const char *image, char ret[NAME_BYTES_MAX])
-{
-	(void)name_derive(ret, NAME_BYTES_MAX, "%s-%s", volume, image);
-}
-
 static bool is_set_aside(struct api *api, const struct apply_places *places, const char *disk,
 			 const struct store_volume *v)
 {
 	char name[NAME_BYTES_MAX];
 
-	name_aside(disk, v->image, name);
+	system_disk_name_aside(disk, v->image, name);
 	return strcmp(v->name, name) == 0 && !v->vm[0] && !v->deleting &&
 	       store_project_may_use(api->store, places->project, "volume", v->name);
-}
-
-static void add_rename(const struct store_volume *v, const char *to, struct change *c)
-{
-	struct command_volume_rename body = {.version = v->version};
-
-	memcpy(body.id, v->id, sizeof body.id);
-	text_fit(body.to, sizeof body.to, to);
-	change_add(c, &command_volume_rename_type, &body);
 }
 
 static void sort_earlier(struct api *api, struct apply_places *places, const struct wanted *w, struct store_volume *ret,
@@ -124,34 +109,41 @@ static int check_replaceable(struct api *api, struct apply_places *places, const
 		return err_set(e, PROTO_E_CONFLICT, ISOLATED_DISK, old->vm, old->name);
 	if (store_volume(api->store, aside, &(struct store_volume){0}))
 		return err_set(e, PROTO_E_EXISTS, "volume '%s' is in the way of the old system disk; delete it", aside);
-	if (!node_find_vm(api->node, old->vm)->owner)
+	if (!node_find_vm(api->node, old->vm)->owner || places->is_dry_run ||
+	    store_level(api->store) >= FEATURE_PROCEDURE_JOBS)
 		return 0;
-	effect_add(places->effects, EFFECT_RESTART, "vm", old->vm, EFFECT_TEXT_NEW_DISK);
-	return places->is_dry_run ? 0
-				  : err_set(e, PROTO_E_NOT_YET, "%s%svm '%s' " EFFECT_TEXT_NEW_DISK, where,
-					    where[0] ? ": " : "", old->vm);
+	return err_suggest(e,
+			   err_set(e, PROTO_E_NOT_YET,
+				   "%s%svm '%s' " EFFECT_TEXT_NEW_DISK
+				   ", which the cluster does only after the rollback window",
+				   where, where[0] ? ": " : "", old->vm),
+			   "vm.stop", old->vm, " (kedge vm stop %s)", old->vm);
 }
 
 int apply_set_disk_aside(struct api *api, struct apply_places *places, const struct store_volume *old,
 			 const char *where, struct wanted *w, struct store_volume *ret_earlier, struct change *c,
 			 struct err *e)
 {
-	struct command_disk detach = {0};
+	char aside[NAME_BYTES_MAX];
 
 	CHECK(old->disk == 0 && strcmp(old->name, w->name) == 0);
-	name_aside(old->name, old->image, detach.volume);
-	memcpy(detach.from, old->vm, sizeof detach.from);
-	if (check_replaceable(api, places, old, detach.volume, where, e) < 0)
+	system_disk_name_aside(old->name, old->image, aside);
+	if (check_replaceable(api, places, old, aside, where, e) < 0)
 		return e->code;
 	sort_earlier(api, places, w, ret_earlier, c);
-	add_rename(old, detach.volume, c);
-	change_add(c, &command_disk_type, &detach);
-	if (ret_earlier->id[0]) {
-		add_rename(ret_earlier, w->name, c);
+	if (node_find_vm(api->node, old->vm)->owner) {
+		effect_add(places->effects, EFFECT_RESTART, "vm", old->vm, EFFECT_TEXT_NEW_DISK);
+		system_disk_add_job(old, w->image, places->vm.run, c);
+		system_disk_name_aside(old->name, w->image, w->name);
+		places->replaces_root = true;
+	} else {
+		system_disk_set_aside(old, c);
+		if (ret_earlier->id[0])
+			system_disk_add_rename(ret_earlier, w->name, c);
 		memcpy(ret_earlier->name, w->name, sizeof w->name);
 	}
-	effect_add(places->effects, EFFECT_REPLACE, "volume", w->name, "is replaced by %s image %s, and stays as %s",
-		   ret_earlier->id[0] ? "the earlier disk with" : "a new disk from", w->image, detach.volume);
+	effect_add(places->effects, EFFECT_REPLACE, "volume", old->name, "is replaced by %s image %s, and stays as %s",
+		   ret_earlier->id[0] ? "the earlier disk with" : "a new disk from", w->image, aside);
 	w->replicas = w->has_replicas ? w->replicas : old->replicas;
 	w->encrypted = w->has_encrypted ? w->encrypted : old->encrypted || encrypted_is_site_default(api->store);
 	if (!w->has_nodes)
@@ -159,13 +151,24 @@ int apply_set_disk_aside(struct api *api, struct apply_places *places, const str
 	return 0;
 }
 
-void apply_inherit_spec(struct api *api, const struct wanted *w, struct change *c)
+/* The VM may be stopped only for the job, so no document may take that for its wanted state. */
+int apply_await_system_disk(struct api *api, const char *where, const char *vm, struct err *e)
+{
+	const struct store_job *job = system_disk_find_job(api, vm);
+
+	if (!job)
+		return 0;
+	return err_set(e, PROTO_E_NOT_YET, "%s%svm '%s' is getting its new system disk (kedge job show %s)", where,
+		       where[0] ? ": " : "", vm, job->id);
+}
+
+void apply_inherit_spec(struct api *api, const char *predecessor, const struct wanted *w, struct change *c)
 {
 	struct command_spec body = {.kind = "volume"};
 	struct buf old = {0}, merged = {0};
 	struct mistake m;
 
-	(void)store_spec(api->store, body.kind, w->name, &old);
+	(void)store_spec(api->store, body.kind, predecessor, &old);
 	if (spec_note(&disk_kind, &old, w->doc, &merged, &m) == 0 && merged.len > 0) {
 		memcpy(body.name, w->name, sizeof body.name);
 		body.spec = (struct message_bin){merged.data, merged.len};

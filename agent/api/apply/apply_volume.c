@@ -323,22 +323,20 @@ static void attach(const char *volume, const char *from, const char *vm, size_t 
 	add_body(c, &command_disk_type, &body);
 }
 
-/* A dry run for a running VM only checks: the store would refuse to detach its disk. */
 static int replace_disk(struct api *api, const struct wanted *given, const char *where, const struct store_volume *old,
 			uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e)
 {
-	struct change discarded = {0}, *to = node_find_vm(api->node, old->vm)->owner ? &discarded : c;
 	struct store_volume earlier;
 	struct wanted w = *given;
-	int rc = apply_set_disk_aside(api, places, old, where, &w, &earlier, to, e);
+	int rc = apply_set_disk_aside(api, places, old, where, &w, &earlier, c, e);
 
 	if (rc == 0)
-		rc = earlier.id[0] ? change(api, &w, where, &earlier, places, to, e)
-				   : create(api, &w, where, beside, places, to, e);
+		rc = earlier.id[0] ? change(api, &w, where, &earlier, places, c, e)
+				   : create(api, &w, where, beside, places, c, e);
 	if (rc == 0)
-		apply_inherit_spec(api, &w, to);
-	attach(w.name, "", old->vm, 0, c);
-	buf_free(&discarded.bodies);
+		apply_inherit_spec(api, old->name, &w, c);
+	if (strcmp(w.name, old->name) == 0)
+		attach(w.name, "", old->vm, 0, c);
 	return rc;
 }
 
@@ -510,7 +508,8 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 	uint32_t before = c->n_bodies;
 	struct wanted w[VM_DISKS_MAX];
 	size_t n = unpack_count(disks);
-	int rc = read_disks(api, places, disks, where, vm, w, e);
+	int rc = apply_await_system_disk(api, where, vm, e) < 0 ? e->code
+								: read_disks(api, places, disks, where, vm, w, e);
 	int has_firmware = rc < 0 ? rc : apply_firmware_disk(api, doc, where, vm, w, &n, e);
 
 	if (has_firmware < 0)

@@ -6,6 +6,7 @@
 #include "agent/api/objects/readiness.h"
 #include "agent/api/apply/spec.h"
 #include "agent/api/objects/views.h"
+#include "agent/api/vms/system_disk.h"
 #include "store/vms/attachments.h"
 #include "agent/api/requests/scope.h"
 #include "proto/resource/variables.h"
@@ -92,7 +93,9 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 		return;
 	}
 	node_vm_status(api->node, vm, state, reason);
-	if (strcmp(state, vm->spec.run ? "running" : "stopped") != 0)
+	if (system_disk_find_job(api, name))
+		readiness_wait(r, NEEDS_NOTHING, "getting its new system disk (kedge job ls)");
+	else if (strcmp(state, vm->spec.run ? "running" : "stopped") != 0)
 		readiness_wait(r, NEEDS_NOTHING, "%s%s%s", state, reason[0] ? ": " : "", reason);
 	else if (vm->spec.run)
 		judge_guest(api, vm, r);

@@ -4,6 +4,7 @@
 
 #include "agent/api/apply/apply_platform.h"
 #include "agent/api/requests/scope.h"
+#include "agent/api/vms/system_disk.h"
 #include "store/volumes/declaration.h"
 #include "store/volumes/successor.h"
 
@@ -237,6 +238,7 @@ int method_job_cancel(struct api *api, const struct msgpack_object *params, stru
 		return rc;
 	memcpy(update.id, job.id, sizeof update.id);
 	add_command(c, job.id, &command_job_update_type, &update);
+	system_disk_add_resumption(api, &job, c);
 	return 0;
 }
 

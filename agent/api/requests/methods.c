@@ -30,6 +30,7 @@
 #include "agent/node/links.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/apply/apply_result.h"
+#include "agent/api/vms/system_disk.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -538,6 +539,7 @@ const struct method core_methods[] = {
 	{"job.progress", METHOD_READ, VERB_REPORT, "job", .is_internal = true, .read = method_job_progress},
 	{"job.finish", METHOD_CHANGE, VERB_REPORT, "job", .is_internal = true, .change = method_job_finish,
 	 .result = &job_id_result},
+	{"vm.replace_disk", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_replace_disk},
 	{"image.download", METHOD_CHANGE, VERB_ADMINISTER, "image", params_download, .is_strict = true,
 	 .change = method_image_download, .result = &job_id_result, .summary = "Make the cluster download an image"},
 	{"image.list", METHOD_READ, VERB_READ, "image", .read = image_list, .scope = SCOPE_FILTERED,

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Changes the image of a VM's first disk in place. The cluster replaces that disk while the VM is stopped, and keeps the
-// old one under another name.
+// Changes the image of a VM's first disk in place. The cluster replaces that disk, restarts the VM if it runs, and
+// keeps the old disk under another name.
 
 package main
 
-import (
-	"errors"
-	"fmt"
-)
+import "fmt"
 
 func firstDisk(vm object) object { return as[object](itemAt(vm["disks"], 0)) }
 
@@ -35,46 +32,20 @@ func (ch *change) announceImage() {
 	}
 }
 
-// applyImage stops the VM only once the cluster has the image and would accept p. It starts it again whatever follows.
+// applyImage returns once the cluster has replaced the disk.
 func (ch *change) applyImage(c *client, p *applyParams) (result applyResult, err error) {
-	if err = c.rehearse(p); err != nil {
-		return result, err
-	}
 	if ch.oldDisk, err = c.get("volumes", volumeOf(ch.prior, firstDisk(ch.prior))); err != nil {
 		return result, err
 	}
-	vm, err := c.get("vms", ch.name())
-	if err != nil {
+	if result, err = c.apply(p); err != nil || ch.oldDisk == nil {
 		return result, err
-	} else if !vm.isObjectOf(ch.prior) {
-		return result, errGone
 	}
-	wasRunning := vm.Status["want"] == "running"
-	if wasRunning {
-		if err = c.call("vm.stop", ch.name()); err != nil {
-			return result, err
+	return result, c.await("vms", ch.name(), func(*resource) string {
+		if disk, _ := c.get("volumes", ch.oldDisk.Name); disk != nil && disk.Status["id"] != ch.oldDisk.Status["id"] {
+			return ""
 		}
-	}
-	err = c.await("vms", ch.name(), func(vm *resource) string {
-		if !vm.isObjectOf(ch.prior) {
-			return "" // the precondition fails
-		} else if vm.Status["state"] != "stopped" {
-			return fmt.Sprintf("still %s", vm.Status["state"])
-		}
-		p.Preconditions[0]["revision"] = vm.Revision
-		return ""
+		return "still on its old system disk (kedge job ls)"
 	})
-	if err != nil {
-		err = fmt.Errorf("the image is unchanged, because the VM has not stopped: %w", err)
-	} else {
-		result, err = c.apply(p)
-	}
-	if wasRunning && (err != nil || p.Documents[0]["run"] == nil) {
-		if failure := c.call("vm.start", ch.name()); failure != nil {
-			err = errors.Join(err, fmt.Errorf("the VM is left stopped (kedge vm start %s): %w", ch.name(), failure))
-		}
-	}
-	return result, err
 }
 
 func (ch *change) disposeOfOldImage(c *client) error {
