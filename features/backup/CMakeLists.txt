@@ -66,6 +66,7 @@ kedge_library(backup SOURCES
   ../second_site/dormant.c
   ../second_site/peer_state.c
   ../second_site/follow.c
+  ../second_site/handshake.c
   ../second_site/health.c
   ../second_site/heartbeat.c
   ../second_site/job.c
@@ -80,6 +81,7 @@ kedge_library(backup SOURCES
   ../second_site/sender.c
   ../second_site/senders.c
   ../second_site/stall.c
+  ../second_site/takeover.c
   ../second_site/test_snapshot.c
   ../second_site/translate.c
   ../second_site/update.c

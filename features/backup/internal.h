@@ -112,6 +112,9 @@ struct task {
 	enum mark_freeze failed_freeze;   /* the freeze that has failed for the last point, or MARK_UNFROZEN */
 	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] what the job is waiting for, for users; "": nothing */
 	bool has_waited;                  /* [loop] @waiting was set, so its clearing is reported too */
+	struct {                          /* [loop] a failover's answer to the other site's handover (S17) */
+		char handover[NAME_BYTES_MAX], refusal[JOB_TEXT_BYTES_MAX];
+	} consent;
 
 	struct request *request; /* the API request that a query answers, or NULL */
 	struct backup_query query;

@@ -224,8 +224,8 @@ static bool must_wait(const struct backups *b, const struct store_job *job, cons
 		first.attempt = 1;
 	if (job->error[0] && !job_is_due(&first, clock_cluster()))
 		return true;
-	if (spec->instant && backup_job_restores(job->kind))
-		return false;
+	if ((spec->instant && backup_job_restores(job->kind)) || strcmp(job->kind, BACKUP_JOB_SITE) == 0)
+		return false; /* the job of a plan only waits, for sync passes that have a limit of their own */
 	if (strcmp(job->kind, BACKUP_JOB_RESTORE) == 0)
 		return restore_must_wait(b, job, target);
 	return count_tasks(b, backup_job_run, target) >= JOBS_PER_TARGET;

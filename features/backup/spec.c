@@ -38,18 +38,21 @@ static const struct message_field fields[] = {
 	F(STR, drill),
 	F(U32, instant),
 	F(BOOL, is_crash_consistent),
+	F(BOOL, awaits_peer),
+	F(BOOL, gives_way),
 };
 static const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields),
 						    fields};
 
-/* The last field is left out unless it is set (FEATURE_DEFAULT_FREEZE), because the previous release does not run a job
- * that has more fields than it supports. */
+/* The flags at the end are left out unless they are set (FEATURE_DEFAULT_FREEZE, FEATURE_PROCEDURE_JOBS), because the
+ * previous release does not run a job that has more fields than it supports. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
 
-	CHECK(fields[type.n_fields - 1].offset == offsetof(struct backup_job, is_crash_consistent));
-	type.n_fields -= !job->is_crash_consistent;
+	CHECK(fields[type.n_fields - 3].offset == offsetof(struct backup_job, is_crash_consistent));
+	if (!job->is_crash_consistent && !job->awaits_peer && !job->gives_way)
+		type.n_fields -= 3;
 	message_encode(&type, job, ret);
 }
 

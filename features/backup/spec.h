@@ -47,7 +47,7 @@ struct backup_job {
 	char point[DIGEST_BYTES_MAX];
 	char name[NAME_BYTES_MAX];    /* the snapshot to take, the copy to create, or a rebuild's point time */
 	char network[NAME_BYTES_MAX]; /* if set, replaces the network of every restored NIC */
-	bool freeze, accept_loss;
+	bool freeze, accept_loss;     /* with the latter, a handover ignores the other site's obstacles */
 	bool is_restricted; /* not an admin's job: it expires or deletes no backup, restores no trunk or any-mac */
 	uint32_t node;      /* the node on which an export job runs */
 	union {
@@ -73,6 +73,8 @@ struct backup_job {
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
 	enum backup_instant instant;
 	bool is_crash_consistent; /* the guest is not frozen, whatever its policies say */
+	bool awaits_peer;         /* a handover and a failover wait for each other (S17) */
+	bool gives_way;           /* a failover first hands over this site's version if it is in conflict */
 };
 
 /* Appends the stored form of @job to @ret. */

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -138,7 +139,8 @@ static int open_process(struct channel *c)
 	if (c->file < 0)
 		return err_set(&c->task.error, -EAGAIN, "cannot create a memory file: %s", strerror(errno));
 	(void)snprintf(path, sizeof path, "%.39s/.heartbeats/%.39s", writes ? own : c->peer, writes ? c->peer : own);
-	c->op = (struct operation){.task = &c->task,
+	c->op = (struct operation){.task = c->borrower ? c->borrower : &c->task,
+				   .source = &c->task.spec.source,
 				   .request = {.operation = writes ? REPOSITORY_ANNOUNCE : REPOSITORY_LISTEN,
 					       .patience_sec = DELTAS_PATIENCE_SEC},
 				   .path = path};
@@ -193,12 +195,50 @@ int channel_step(struct channel *c, uint32_t action, uint64_t number)
 	return rc < 0 ? rc : step.is_found;
 }
 
+struct channel *channel_borrow(struct task *t)
+{
+	struct channel *c = xcalloc(1, sizeof *c);
+
+	c->task.backups = t->backups;
+	c->task.run = channel_read;
+	c->borrower = t;
+	c->file = -1;
+	return c;
+}
+
+void channel_return(struct channel *c)
+{
+	close_process(c);
+	buf_free(&c->heartbeat.entries);
+	free(c);
+}
+
+int channel_peek(struct channel *c)
+{
+	struct heartbeat previous = c->heartbeat;
+	int rc;
+
+	c->heartbeat = (struct heartbeat){0};
+	rc = channel_step(c, HEARTBEAT_FIND, 0);
+	if (rc < 0)
+		close_process(c);
+	buf_free(rc == 1 ? &previous.entries : &c->heartbeat.entries);
+	if (rc != 1)
+		c->heartbeat = previous;
+	return rc < 0 ? rc : 0;
+}
+
+void channel_rest(struct channel *c, usec_t end)
+{
+	if (end > clock_boottime() + KEPT_OPEN_MAX)
+		close_process(c);
+}
+
 int channel_sleep(struct channel *c, usec_t end, const _Atomic usec_t *is_interrupted)
 {
 	usec_t step = c->period / SLEEP_STEPS > SLEEP_STEP ? c->period / SLEEP_STEPS : SLEEP_STEP;
 
-	if (end > clock_boottime() + KEPT_OPEN_MAX)
-		close_process(c);
+	channel_rest(c, end);
 	for (usec_t now; !c->task.control.cancel; (void)usleep((useconds_t)(end - now < step ? end - now : step))) {
 		now = clock_boottime();
 		if (now >= end || (is_interrupted && *is_interrupted))

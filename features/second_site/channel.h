@@ -24,6 +24,7 @@ struct channel {
 	_Atomic usec_t prompt;
 
 	/* Only the task's thread uses these fields. */
+	struct task *borrower; /* the job in whose thread a borrowed channel runs, or NULL */
 	struct operation op;
 	int file;
 	struct heartbeat heartbeat;
@@ -40,12 +41,20 @@ struct channel *channel_find(const struct backups *b, task_run run, const char *
  * c->heartbeat, and a read replaces it; both store the heartbeat's number in c->number. Returns the `is_found` of the
  * answer (0 or 1), or a negative error. */
 [[nodiscard]] int channel_step(struct channel *c, uint32_t action, uint64_t number);
+/* Lets kedge-backup exit if its next use, at the boot time @end, is far off. */
+void channel_rest(struct channel *c, usec_t end);
 /* Sleeps until the boot time @end, or until *@is_interrupted is not 0. That pointer may be NULL. Returns 0, or
  * -ECANCELED if the task is cancelled. */
 int channel_sleep(struct channel *c, usec_t end, const _Atomic usec_t *is_interrupted);
 /* Calls @attempt repeatedly until the task is cancelled. @attempt returns 1 if it has made progress; after 0 or an
  * error, the next call is delayed with a back-off. */
 void channel_run(struct task *t, int (*attempt)(struct channel *c));
+/* Returns a reading channel for the thread of the job @t. The caller sets its peer and its task's source, and passes it
+ * to channel_return(). */
+struct channel *channel_borrow(struct task *t);
+void channel_return(struct channel *c);
+/* Replaces the heartbeat of the borrowed @c by the newest one on the target, if there is one and it can be read. */
+[[nodiscard]] int channel_peek(struct channel *c);
 /* [any] Returns the ID by which both sites identify the member of @row. */
 const char *channel_identity(const struct site_vm *row);
 

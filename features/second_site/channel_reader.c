@@ -70,7 +70,7 @@ static int notify_cb(struct task *t, void *arg)
 	const struct channel *c = arg;
 	struct channel *writer = channel_find(t->backups, channel_write, t->spec.source.key.target, c->peer);
 
-	if (writer && c->heartbeat.header.has_active)
+	if (writer && c->heartbeat.header.has_active && !c->heartbeat.header.is_extra)
 		writer->prompt = c->heartbeat.header.period;
 	senders_listen(t->backups);
 	return 0;
@@ -126,6 +126,8 @@ static int follow_series(struct channel *c)
 	while ((rc = await_next(c, due, period_of(c), &delay)) == 1 && (rc = commit_reports(c)) == 0) {
 		usec_t period = period_of(c);
 
+		if (c->heartbeat.header.is_extra) /* the regular one is still due (H5) */
+			continue;
 		successes = delay ? 0 : successes + (successes < ADVANCE_DIVISOR / 2);
 		due += period + (delay < shift_max ? delay : shift_max) - successes * period / ADVANCE_DIVISOR;
 		shift_max = delay ? USEC_INFINITY : SHIFT_RETRIES_MAX * period / RETRIES_PER_PERIOD;

@@ -14,9 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define POLICY_DELAY   (2 * USEC_PER_SEC) /* time for backup policies to select a newly active VM */
-#define ALERT_AFTER    (60 * USEC_PER_SEC)
-#define SILENT_PERIODS 4
+#define POLICY_DELAY (2 * USEC_PER_SEC) /* time for backup policies to select a newly active VM */
+#define ALERT_AFTER  (60 * USEC_PER_SEC)
 
 /* ---- why a standby would not start ---- */
 
@@ -186,7 +185,7 @@ static void check_reporting(const struct backups *b, const struct recovery_plan_
 
 bool site_is_reporting(const struct site_reports *reports)
 {
-	return age_of(reports->heard) <= SILENT_PERIODS * reports->period;
+	return age_of(reports->heard) <= SITE_SILENT_PERIODS * reports->period;
 }
 
 /* Returns true if the other site has sent neither a heartbeat nor a receipt for the active member within the plan's
@@ -197,8 +196,9 @@ static bool is_silent(const struct backups *b, const struct recovery_plan_spec *
 	const struct channel *c = channel_find(b, channel_read, plan->target, plan->peer);
 
 	return c && v->state == SITE_IS_ACTIVE && !site_is_reporting(reports) &&
-	       clock_boottime() - c->started > SILENT_PERIODS * c->period && age_of(reports->heard) > plan->max_age &&
-	       age_of(v->row.since) > plan->max_age && age_of(v->row.sending.current) > plan->max_age;
+	       clock_boottime() - c->started > SITE_SILENT_PERIODS * c->period &&
+	       age_of(reports->heard) > plan->max_age && age_of(v->row.since) > plan->max_age &&
+	       age_of(v->row.sending.current) > plan->max_age;
 }
 
 /* Adds a lasting problem that the other site reports for the member, or the fact that its reports have stopped. */

@@ -9,6 +9,8 @@
 #include "features/second_site/stall.h"
 #include "store/backups/site_report.h"
 
+#define SITE_SILENT_PERIODS 4 /* a heartbeat that is this many periods old proves nothing */
+
 struct backups;
 
 /* For each member of a plan, the reason why it would not start after a failover. The text is empty if the member would

@@ -39,6 +39,11 @@ struct standby_sync {
 	struct lineage lineage;
 };
 
+/* ---- runner.c ---- */
+
+/* [loop] Returns the plan called @name as the last step of the runner has loaded it, or NULL. */
+const struct recovery_plan_spec *site_current_plan(const struct backups *b, const char *name);
+
 /* ---- standby_sync.c ---- */
 
 /* Runs one sync pass for the member t->job.object, and records the outcome in its row. A job fails with the error that

@@ -4,6 +4,7 @@
 #include "features/second_site/move.h"
 
 #include "agent/node/placement.h"
+#include "features/second_site/handshake.h"
 #include "features/second_site/objects.h"
 
 #include <errno.h>
@@ -114,7 +115,10 @@ static int for_each_member(struct move *m, bool is_reversed, int (*step)(struct 
 
 static int check_action(struct move *m)
 {
-	return site_check_action(&m->view, &m->task->spec, &m->task->error) < 0 ? -EINVAL : 0;
+	struct backup_job job = m->task->spec;
+
+	job.site_action = m->action;
+	return site_check_action(&m->view, &job, &m->task->error) < 0 ? -EINVAL : 0;
 }
 
 static bool reads_target(const struct move *m)
@@ -313,20 +317,16 @@ static int request_final_backup(struct move *m)
 	return m->view.state == SITE_IS_LEAVING ? request_pass(m, SITE_CHECK) : 0;
 }
 
-static int check_addresses_cb(struct task *t, void *plan)
-{
-	return dormant_check_addresses(&t->backups->config, plan, &t->error);
-}
-
-/* Hands the members over. They are first backed up while running, to test the target and shrink the final backup. */
+/* Hands the members over. They are first backed up while running, to test the target and shrink the final backup. The
+ * other site's consent is checked again after that, which may take long. */
 static int hand_over(struct move *m)
 {
-	int rc = task_call(m->task, check_addresses_cb, &m->plan);
+	int rc = move_prepare_handover(m);
 
 	if (rc == 0)
-		rc = config_watch_await_backup(m->task, m->plan.target);
-	if (rc == 0)
 		rc = ask_all(m, request_backup);
+	if (rc == 0)
+		rc = handshake_await_consent(m->task, true);
 	if (rc == -EINVAL)
 		return err_wrap(&m->task->error, rc, "no VM was stopped");
 	if (rc == 0)
@@ -548,6 +548,7 @@ static int fail_over(struct move *m)
 	m->is_partial = m->action == SITE_FAIL_OVER_UNPLANNED || m->action == SITE_FAIL_OVER_WITHOUT_SYNC;
 	if (rc == 0)
 		rc = ask_all(m, ask_for_failover);
+	m->has_failed_sync = rc < 0 && (m->stall.is_certain || m->view.row.error[0]);
 	if (rc == 0 && reads_target(m))
 		rc = follow_names(m);
 	if (rc == 0)
@@ -583,17 +584,15 @@ static int run(struct move *m)
 	return fail_over(m);
 }
 
-int site_job_run(struct task *t)
+int move_run(struct task *t, enum site_action action, bool *ret_has_failed_sync)
 {
-	struct move *m;
+	struct move *m = xcalloc(1, sizeof *m);
 	int rc;
 
-	if (t->spec.site_action == 0 || t->spec.site_action >= SITE_ACTIONS)
-		return err_set(&t->error, -ENOTSUP, "the node does not support this job: upgrade it");
-	m = xcalloc(1, sizeof *m);
 	m->task = t;
-	m->action = (enum site_action)t->spec.site_action;
+	m->action = action;
 	rc = run(m);
+	*ret_has_failed_sync = m->has_failed_sync;
 	free(m);
 	return rc;
 }

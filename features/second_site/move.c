@@ -3,6 +3,8 @@
 #include "features/second_site/move.h"
 
 #include "features/backup/liveness.h"
+#include "features/second_site/handshake.h"
+#include "features/second_site/objects.h"
 #include "features/second_site/selection.h"
 
 #include <errno.h>
@@ -128,4 +130,18 @@ int move_await_health(struct move *m)
 			      "VM '%s' has not become healthy: %s (kedge vm logs %s); the test is still running", m->vm,
 			      life.problem, m->vm);
 	return rc;
+}
+
+static int check_addresses_cb(struct task *t, void *plan)
+{
+	return dormant_check_addresses(&t->backups->config, plan, &t->error);
+}
+
+int move_prepare_handover(struct move *m)
+{
+	int rc = handshake_await_consent(m->task, false);
+
+	if (rc == 0)
+		rc = task_call(m->task, check_addresses_cb, &m->plan);
+	return rc < 0 ? rc : config_watch_await_backup(m->task, m->plan.target);
 }

@@ -26,7 +26,11 @@ struct move {
 	bool is_partial; /* the job skips a member that fails, and continues with the others */
 	bool is_left[RECOVERY_MEMBERS_MAX];
 	size_t n_left;
+	bool has_failed_sync; /* a failover has ended because a standby could not be updated */
 };
+
+/* job.c: performs @action for the plan of the job @t. */
+[[nodiscard]] int move_run(struct task *t, enum site_action action, bool *ret_has_failed_sync);
 
 /* [loop] If m->vm is NULL, loads the job's plan into m->plan, with each VM after its dependencies. Otherwise checks
  * that the plan still lists m->vm, because no sync pass would answer requests for a removed member. Returns -EINVAL if
@@ -41,5 +45,8 @@ void move_classify(struct move *m);
 /* Waits up to the plan's timeout for the container m->vm to become healthy. Returns 1 if it does, 0 if it does not, or
  * an error. In the second case, m->late gets the reason unless it already holds a failure. */
 [[nodiscard]] int move_await_health(struct move *m);
+/* Waits for the other site's consent, checks the addresses of the load balancers, and waits until the configuration
+ * is backed up. */
+[[nodiscard]] int move_prepare_handover(struct move *m);
 
 #endif

@@ -166,6 +166,11 @@ void sites_step(struct backups *b)
 	channels_step(b, &s->plans);
 }
 
+const struct recovery_plan_spec *site_current_plan(const struct backups *b, const char *name)
+{
+	return b->sites ? site_plan_named(&b->sites->plans, name) : nullptr;
+}
+
 bool sites_manage(const struct task *t)
 {
 	return is_pass(t);

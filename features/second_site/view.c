@@ -227,10 +227,10 @@ const char *site_state_name(enum site_state state)
 static int check_isolation(const struct site_view *v, const struct backup_job *job, struct err *e)
 {
 	if (v->is_isolated && job->site_action == SITE_HAND_OVER)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "vm %s is isolated, and would not be at the other site: reconnect it, or remove it from "
-			       "the plan",
-			       v->row.vm);
+		return err_suggest(e,
+				   err_set(e, PROTO_E_CONFLICT, "vm %s is isolated, and would not be at the other site",
+					   v->row.vm),
+				   "vm.reconnect", v->row.vm, ": reconnect it, or remove it from the plan");
 	if (v->is_isolated && v->state == SITE_IS_TESTING && site_ends_test(job))
 		return err_set(e, PROTO_E_CONFLICT,
 			       "vm %s is isolated, and the end of its test would erase its changes: clone it if you "
@@ -245,8 +245,8 @@ static int check_user(const struct site_view *v, enum site_action action, struct
 	if (action != SITE_HAND_OVER || v->row.role != SITE_ACTIVE || !v->user[0])
 		return 0;
 	if (strncmp(v->user, STORE_EXPORT, strlen(STORE_EXPORT)) == 0)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "volume '%s' is exported; stop its client, and run kedge volume unexport", v->name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "volume '%s' is exported; stop its client", v->name),
+				   "volume.unexport", v->name, ", and run kedge volume unexport");
 	return err_set(e, PROTO_E_CONFLICT, "volume '%s' is attached to VM '%s'; detach it first", v->name, v->user);
 }
 
@@ -271,16 +271,16 @@ int site_check_action(const struct site_view *v, const struct backup_job *job, s
 		return err_set(e, PROTO_E_CONFLICT, "%s '%s' is active at this site; run the test at the other site",
 			       v->noun, v->name);
 	if (is_failover(action) && v->state == SITE_IS_IN_CONFLICT)
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"%s '%s' is active at both sites; take the other site's version with `kedge site failback "
-			"%s`, or keep this one with --keep-local",
-			v->noun, v->name, plan);
+		return err_needs_consent(
+			e, err_set(e, PROTO_E_CONFLICT, "%s '%s' is active at both sites", v->noun, v->name),
+			"give_way",
+			"; take the other site's version with `kedge site failback %s`, or keep this one with "
+			"--keep-local",
+			plan);
 	if (is_failover(action) && v->state == SITE_IS_LEAVING)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "%s '%s' is being handed over; complete that with `kedge site handover %s`, or undo it "
-			       "with --keep-local",
-			       v->noun, v->name, plan);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "%s '%s' is being handed over", v->noun, v->name),
+				   "site.handover", plan,
+				   "; complete that with `kedge site handover %s`, or undo it with --keep-local", plan);
 	if (action == SITE_KEEP_LOCAL && v->row.role >= SITE_STANDBY && !v->row.is_own)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "%s '%s' has the other site's version; to start that, use --unplanned instead", v->noun,
@@ -304,8 +304,9 @@ void site_job_create(const char *id, const struct backup_job *job, struct buf *r
 
 	text_fit(create.id, sizeof create.id, id);
 	text_fit(create.object, sizeof create.object, job->source.vm);
-	(void)snprintf(create.summary, sizeof create.summary, "%s%s%s", summaries[job->site_action],
-		       job->point[0] ? " at " : "", job->point);
+	(void)snprintf(create.summary, sizeof create.summary, "%s%s%s%s", summaries[job->site_action],
+		       job->awaits_peer ? " together with the other site" : "", job->point[0] ? " at " : "",
+		       job->point);
 	backup_job_encode(job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);

@@ -49,6 +49,7 @@ build collector_model
 build rotation_model
 build site_model
 build site_delta_model
+build handshake_model
 build migration_model
 build prepared_model
 build claim_model
@@ -188,6 +189,10 @@ done
 run 0 site_model
 for switch in anyterm sameterm nostop nosnapshot nolock cleantest norelease keeprelease; do
 	run 1 site_model $switch
+done
+run 0 handshake_model
+for switch in anyanswer impatient forgetful; do
+	run 1 handshake_model $switch
 done
 run 0 site_delta_model
 for switch in nolock anyname reuse anybase anypoint lateplace neverends lateposition notahead shortredo setback passfinal \

@@ -6,6 +6,7 @@
 #include "agent/api/requests/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/ownership.h"
+#include "agent/api/objects/jobs.h"
 #include "features/second_site/api/sites.h"
 #include "features/backup/backup.h"
 #include "features/backup/browse/results.h"
@@ -27,7 +28,7 @@ static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_polic
 	 .change = method_backup_##name, .result = &id##_result}
 #define SITE_JOB_METHOD(name, params, text) \
 	{"site." #name, METHOD_CHANGE, VERB_ADMINISTER, "recovery-plan", params, .is_strict = true, \
-	 .change = method_site_##name, .summary = (text)}
+	 .change = method_site_##name, .result = &job_id_result, .summary = (text)}
 static const struct method methods[] = {
 	BACKUP_JOB_METHOD(run, VERB_OPERATE, FILTERED, job_id, params_backup_run, .after = "audit.copy",
 			  .summary = "Back up a VM, or take a snapshot"),
@@ -88,8 +89,8 @@ static const struct method methods[] = {
 	{"backup.apply", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_apply,
 	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{"site.vms", METHOD_READ, VERB_READ, "recovery-plan", .is_strict = true, .read = method_site_vms,
-	 .after = "vm.resize", .summary = "List the standby VMs"},
-	SITE_JOB_METHOD(handover, params_site_plan, "Hand a recovery plan's VMs to the other site"),
+	 .result = &site_members_result, .after = "vm.resize", .summary = "List the standby VMs"},
+	SITE_JOB_METHOD(handover, params_site_handover, "Hand a recovery plan's VMs to the other site"),
 	SITE_JOB_METHOD(failover, params_site_failover, "Start a recovery plan's VMs at this site"),
 	SITE_JOB_METHOD(test, params_site_test, "Test a recovery plan in isolation"),
 	SITE_JOB_METHOD(end_test, params_site_plan, "End the test of a recovery plan"),

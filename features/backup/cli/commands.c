@@ -12,11 +12,12 @@ static const struct command site_commands[] = {
 	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.\n"
 	 "--adopt replaces this site's own secret, network or project by the other site's.",
 	 "--adopt --detach --dry-run", 1 | PREVIEWS, command_site_sync},
-	{"site handover", "PLAN [--yes] [--detach] [--dry-run]",
+	{"site handover", "PLAN [--force] [--yes] [--detach] [--dry-run]",
 	 "stop a recovery plan's VMs so that the other site can take over",
 	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
-	 "standbys for the other site, where kedge site failover starts them.",
-	 "--yes --detach --dry-run", 1 | PREVIEWS, command_site_handover},
+	 "standbys for the other site, where kedge site failover starts them. Nothing is stopped while that\n"
+	 "site reports that it could not start them, unless you add --force.",
+	 "--force --yes --detach --dry-run", 1 | PREVIEWS, command_site_handover},
 	{"site failover",
 	 "PLAN [--from CONTEXT | --unplanned | --test | --end-test | --keep-local] [--at POINT] [--dry-run]",
 	 "start a recovery plan's VMs at this site",

@@ -16,22 +16,33 @@ static const struct param params_install[] = {
 	{0},
 };
 
-static int list_catalog(struct api *, const struct msgpack_object *, struct pack *out, struct err *)
+#define S struct catalog_entry
+static const struct result_key image_keys[] = {
+	{"name", RESULT_STRING, FROM(name), COLUMN(1, "NAME")},
+	{"description", RESULT_STRING, FROM(description), COLUMN(2, "DESCRIPTION")},
+	{"directory", RESULT_STRING, FROM(directory), .help = "the vendor's URL"},
+	{"file", RESULT_STRING, FROM(file)},
+	{"checksums", RESULT_STRING, FROM(checksums), .help = "the file that lists them"},
+	{0},
+};
+#undef S
+static const struct result image_result = {"CatalogImage", image_keys};
+
+static void put_images(const void *, struct result_out *out)
 {
-	pack_map(out);
-	pack_key(out, "images");
-	pack_array(out);
-	for (size_t i = 0; catalog_at(i); i++) {
-		pack_map(out);
-		pack_kv_str(out, "name", catalog_at(i)->name);
-		pack_kv_str(out, "description", catalog_at(i)->description);
-		pack_kv_str(out, "directory", catalog_at(i)->directory);
-		pack_kv_str(out, "file", catalog_at(i)->file);
-		pack_kv_str(out, "checksums", catalog_at(i)->checksums);
-		pack_end(out);
-	}
-	pack_end(out);
-	pack_end(out);
+	for (size_t i = 0; catalog_at(i); i++)
+		result_put_row(out, catalog_at(i));
+}
+
+static const struct result_key catalog_keys[] = {
+	{"images", RESULT_OBJECT | AS_LIST, .put = put_images, .of = &image_result},
+	{0},
+};
+static const struct result catalog_result = {"Catalog", catalog_keys};
+
+static int list_catalog(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
+{
+	result_pack(out, &catalog_result, api);
 	return 0;
 }
 
@@ -55,7 +66,6 @@ static int read_source(struct api *api, const struct msgpack_object *params, str
 
 static int install(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	struct pack p = {.out = &c->result};
 	char summary[JOB_TEXT_BYTES_MAX];
 	struct build_spec spec = {0};
 	uint64_t copies = BUILD_COPIES;
@@ -70,11 +80,10 @@ static int install(struct api *api, const struct msgpack_object *params, struct 
 	jobs_derive_id(params, spec.id);
 	if (store_image(api->store, spec.name, &(struct store_image){0}) &&
 	    !store_job(api->store, spec.id, &(struct store_job){0}))
-		return err_set(e, PROTO_E_EXISTS, "image '%s' already exists: remove it first", spec.name);
+		return err_suggest(e, err_set(e, PROTO_E_EXISTS, "image '%s' already exists", spec.name), "image.rm",
+				   spec.name, ": remove it first");
 	builds_add_job(JOB_CATALOG, summary, scope_own_project(api->caller), &spec, c);
-	pack_map(&p);
-	pack_kv_str(&p, "id", spec.id);
-	pack_end(&p);
+	result_encode(&job_id_result, &(struct job_reference){spec.id}, &c->result);
 	return 0;
 }
 
@@ -92,12 +101,14 @@ static const struct kind_ops *const kinds[] = {&import_ops, &registry_ops, NULL}
 /* clang-format off */
 static const struct method methods[] = {
 	{"image.catalog", METHOD_READ, VERB_READ, "image", .read = list_catalog, .scope = SCOPE_FILTERED,
-	 .after = "image.download", .summary = "List the images that can be installed by name"},
+	 .after = "image.download", .result = &catalog_result, .summary = "List the images that can be installed by name"},
 	{"image.install", METHOD_CHANGE, VERB_WRITE, "image", params_install, .is_strict = true, .change = install,
-	 .summary = "Make the cluster download an image of the catalog"},
+	 .result = &job_id_result, .summary = "Make the cluster download an image of the catalog"},
 	{"image.convert", METHOD_CHANGE, VERB_WRITE, "image", params_convert, .is_strict = true,
-	 .change = method_image_convert, .scope = SCOPE_FILTERED, .summary = "Convert an uploaded disk to an image"},
-	{"import.begin", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_import_begin},
+	 .change = method_image_convert, .scope = SCOPE_FILTERED, .result = &job_id_result,
+	 .summary = "Convert an uploaded disk to an image"},
+	{"import.begin", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_import_begin,
+	 .result = &import_placement_result},
 	{"import.end", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_import_end},
 	{0},
 };

@@ -83,6 +83,7 @@ bool imports_discard(struct api *api, const char *job, struct change *c);
 void imports_add_done(struct api *api, const char *name, struct change *c);
 
 /* import_methods.c */
+extern const struct result import_placement_result;
 int method_import_begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_import_end(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* -EINVAL: the volume has left its VM. */

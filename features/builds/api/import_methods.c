@@ -45,18 +45,27 @@ static bool is_primary_of_all(const struct change *c, node_id_t node)
 	return true;
 }
 
+struct placement_row {
+	bool is_elsewhere, is_encrypted;
+};
+
+#define S struct placement_row
+static const struct result_key placement_keys[] = {
+	{"elsewhere", RESULT_BOOLEAN | OR_ABSENT, FROM(is_elsewhere), .help = "the job's node cannot be the primary"},
+	{"encrypted", RESULT_BOOLEAN, FROM(is_encrypted), WHEN(is_elsewhere)},
+	{0},
+};
+#undef S
+const struct result import_placement_result = {"ImportPlacement", placement_keys};
+
 /* Creates nothing. */
 static void answer_elsewhere(struct change *c)
 {
 	bool is_encrypted =
 		apply_next_body(c, &command_volume_encrypt_type, &(size_t){0}, &(struct command_volume_encrypt){0});
-	struct pack p = {.out = &c->result};
 
 	change_free(c);
-	pack_map(&p);
-	pack_kv_bool(&p, "elsewhere", true);
-	pack_kv_bool(&p, "encrypted", is_encrypted);
-	pack_end(&p);
+	result_encode(&import_placement_result, &(struct placement_row){true, is_encrypted}, &c->result);
 }
 
 static void lock_disks(const struct store_job *job, const struct msgpack_object *documents, bool starts,

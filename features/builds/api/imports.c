@@ -256,27 +256,45 @@ static int validate(struct plan *plan, struct mistake *m)
 	return 0;
 }
 
+struct status_row {
+	struct import_status status;
+	struct store_job job; /* zero until the import is done */
+	const char *state;
+	const struct msgpack_object *left_out;
+};
+
+static void put_left_out(const void *row, struct result_out *out)
+{
+	const struct status_row *r = row;
+
+	if (r->left_out)
+		pack_copy(result_put_value(out), r->left_out);
+}
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "importing|imported|failed"},
+	{"job", RESULT_STRING | OR_NULL, FROM(status.job)},
+	{"error", RESULT_STRING | OR_NULL, FROM(status.error)},
+	{"warning", RESULT_STRING | OR_ABSENT, FROM(job.error)},
+	{"left_out", RESULT_ANY | OR_ABSENT, .put = put_left_out, .help = "what the source has, and the VMs lack"},
+	{0},
+};
+#undef S
+static const struct result status_result = {"OvaImportStatus", status_keys};
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
-	struct import_status status = status_of(api, name);
-	const struct msgpack_object *left_out;
+	struct status_row row = {.status = status_of(api, name)};
 	struct buf stored = {0};
-	struct store_job job;
 	struct unpack u;
 
 	(void)store_resource_part(api->store, BUILD_PLAN_KIND, name, RESOURCE_SPEC, &stored);
-	left_out = unpack_key(kind_open(&u, &stored), "left_out");
-	pack_map(p);
-	pack_kv_str(p, "state", status.is_done ? "imported" : status.error[0] ? "failed" : "importing");
-	pack_kv_str(p, "job", status.job[0] ? status.job : NULL);
-	pack_kv_str(p, "error", status.error[0] ? status.error : NULL);
-	if (status.is_done && store_job(api->store, status.job, &job) && job.error[0])
-		pack_kv_str(p, "warning", job.error);
-	if (left_out) {
-		pack_key(p, "left_out");
-		pack_copy(p, left_out);
-	}
-	pack_end(p);
+	row.left_out = unpack_key(kind_open(&u, &stored), "left_out");
+	row.state = row.status.is_done ? "imported" : row.status.error[0] ? "failed" : "importing";
+	if (row.status.is_done)
+		(void)store_job(api->store, row.status.job, &row.job);
+	result_pack(p, &status_result, &row);
 	unpack_free(&u);
 	buf_free(&stored);
 }
@@ -341,4 +359,5 @@ const struct kind_ops import_ops = {.kind = &import_kind,
 				    .validate = validate,
 				    .release = release,
 				    .readiness = find_readiness,
-				    .status = pack_status};
+				    .status = pack_status,
+				    .status_result = &status_result};

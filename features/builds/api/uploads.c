@@ -82,7 +82,6 @@ static int read_request(struct api *api, const struct msgpack_object *params, st
 int method_image_convert(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct build_spec spec = {.copies = BUILD_COPIES};
-	struct pack p = {.out = &c->result};
 	char project[NAME_BYTES_MAX];
 	int rc = scope_choose_project(api->caller, "image", "", project, e);
 
@@ -92,9 +91,7 @@ int method_image_convert(struct api *api, const struct msgpack_object *params, s
 		rc = uploads_add_job(api, JOB_CONVERT, project, &spec, c, e);
 	if (rc < 0)
 		return rc;
-	pack_map(&p);
-	pack_kv_str(&p, "id", spec.id);
-	pack_end(&p);
+	result_encode(&job_id_result, &(struct job_reference){spec.id}, &c->result);
 	return 0;
 }
 

@@ -1,26 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge image catalog. */
 #include "cli/feature.h"
+#include "cli/output/result_table.h"
 #include "features/builds/kinds/kinds.h"
-
-#include <stdio.h>
 
 static int command_catalog(const struct args *args, struct err *e)
 {
-	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "image.catalog", NULL, &answer, e);
-	const struct msgpack_object *images = unpack_key(answer.result, "images");
-	char name[NAME_BYTES_MAX], description[NAME_BYTES_MAX];
-
-	if (rc == 0 && args->json)
-		print_json(answer.result, 0);
-	else if (rc == 0)
-		(void)printf("%-14s %s\n", "NAME", "DESCRIPTION");
-	for (size_t i = 0; !args->json && i < unpack_count(images); i++)
-		(void)printf("%-14s %s\n", text_of(unpack_at(images, i), "name", name, sizeof name),
-			     text_of(unpack_at(images, i), "description", description, sizeof description));
-	rpc_free(&answer);
-	return rc;
+	return ask_and_list(args, "image.catalog", nullptr,
+			    &(struct result_view){.key = "images", .result = "CatalogImage"}, e);
 }
 
 static const struct command catalog_commands[] = {

@@ -31,11 +31,31 @@ static bool has_digest(struct api *api, const char *vm, const char *digest)
 	return has;
 }
 
+struct files_row {
+	struct container_disks disks;
+	bool is_current, has_runtime, encrypts;
+};
+
+#define S struct files_row
+static const struct result_key files_keys[] = {
+	{"files_disk", RESULT_STRING, FROM(disks.files), .help = "the disk that carries the files, or empty"},
+	{"former_root", RESULT_STRING, FROM(disks.former), .help = "an earlier root that is still attached, or empty"},
+	{"has_data_disk", RESULT_BOOLEAN, FROM(disks.has_data)},
+	{"is_root_older", RESULT_BOOLEAN, FROM(disks.is_root_older)},
+	{"is_former_needed", RESULT_BOOLEAN, FROM(disks.is_former_needed)},
+	{"is_current", RESULT_BOOLEAN, FROM(is_current), .help = "the files have the given digest"},
+	{"has_runtime", RESULT_BOOLEAN, FROM(has_runtime), .help = "always true"}, /* clients of 0.12 read it */
+	{"encrypts", RESULT_BOOLEAN, FROM(encrypts), .help = "the site is encrypted"},
+	{0},
+};
+#undef S
+static const struct result files_result = {"ContainerFiles", files_keys};
+
 /* The comparison would confirm a guessed password, so it needs the right to use secrets. */
 static int show_files(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "", digest[DIGEST_BYTES_MAX] = "";
-	struct container_disks disks = {0};
+	struct files_row files = {.has_runtime = true, .encrypts = store_encryption_is_active(api->store)};
 	struct store_resource row;
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
@@ -44,18 +64,10 @@ static int show_files(struct api *api, const struct msgpack_object *params, stru
 	    scope_check(api, api->caller, VERB_READ, "vm", name, &(struct err){0}) == 0) {
 		if (digest[0] && scope_check_in(api->caller, VERB_USE, "secret", row.project, e) < 0)
 			return e->code;
-		store_container_disks(api->store, name, &disks);
+		store_container_disks(api->store, name, &files.disks);
 	}
-	pack_map(out);
-	pack_kv_str(out, "files_disk", disks.files);
-	pack_kv_str(out, "former_root", disks.former);
-	pack_kv_bool(out, "has_data_disk", disks.has_data);
-	pack_kv_bool(out, "is_root_older", disks.is_root_older);
-	pack_kv_bool(out, "is_former_needed", disks.is_former_needed);
-	pack_kv_bool(out, "is_current", disks.are_files_original && has_digest(api, name, digest));
-	pack_kv_bool(out, "has_runtime", true); /* clients of 0.12 read it */
-	pack_kv_bool(out, "encrypts", store_encryption_is_active(api->store));
-	pack_end(out);
+	files.is_current = files.disks.are_files_original && has_digest(api, name, digest);
+	result_pack(out, &files_result, &files);
 	return 0;
 }
 
@@ -107,7 +119,7 @@ void containers_delete_replaced(struct api *api, struct change *c)
 /* clang-format off */
 static const struct method methods[] = {
 	{"vm.files", METHOD_READ, VERB_READ, "vm", params_files, .is_strict = true, .read = show_files,
-	 .scope = SCOPE_FILTERED, .summary = "Compare a container's files with their source"},
+	 .scope = SCOPE_FILTERED, .result = &files_result, .summary = "Compare a container's files with their source"},
 	{"vm.repair", METHOD_DERIVED, VERB_OPERATE, "vm", params_repair, .is_strict = true, .change = method_vm_repair,
 	 .scope = SCOPE_NAMED, .summary = "Boot a container without its program, or end that"},
 	{"volume.short", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_volume_short},

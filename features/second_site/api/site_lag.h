@@ -6,8 +6,8 @@
 #include "agent/api/alerts/troubles.h"
 #include "features/second_site/lag.h"
 
-/* Packs the RPO, the lag and the replication error of the member @v into the map that is open in @p. */
-void site_lag_pack(const struct recovery_plan_spec *plan, const struct site_view *v, struct pack *p);
+/* Returns the last error of an active member's delta sender, or NULL. */
+const char *site_lag_error(const struct recovery_plan_spec *plan, const struct site_view *v);
 /* Raises the alert `site-lagging` if the member @v lags by more than the plan's RPO. The alert's text does not include
  * the lag, because each change of the text would be recorded. */
 void site_lag_find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, const struct site_view *v);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reports the objects that a recovery plan copies from the other site, in site.vms and in dry runs. */
+ * Adopts the objects that a recovery plan copies from the other site, and reports them in dry runs. */
 #include "features/second_site/api/site_objects.h"
 
 #include "agent/api/objects/effects.h"
@@ -7,63 +7,6 @@
 #include "store/backups/site_report.h"
 
 #include <string.h>
-
-struct rows {
-	const char *plan;
-	struct pack *p;
-};
-
-/* Opens a map for the item @o, with the keys that objects and remarks have in common. */
-static void begin_row(const struct rows *rows, const struct failover_preview_item *o)
-{
-	pack_map(rows->p);
-	pack_kv_str(rows->p, "plan", rows->plan);
-	pack_kv_str(rows->p, "kind", o->key.kind);
-	pack_kv_str(rows->p, "name", o->key.name);
-	pack_kv_str(rows->p, "problem", o->text[0] ? o->text : NULL);
-}
-
-/* Packs the item @o if it is an object, and skips remarks. */
-static void object_cb(void *ctx, const struct failover_preview_item *o)
-{
-	const struct rows *rows = ctx;
-
-	if (!o->state)
-		return;
-	begin_row(rows, o);
-	pack_kv_str(rows->p, "state", o->state);
-	pack_kv_bool(rows->p, "blocked", o->blocks);
-	pack_end(rows->p);
-}
-
-/* Packs the item @o if it is a remark, and skips objects. */
-static void remark_cb(void *ctx, const struct failover_preview_item *o)
-{
-	const struct rows *rows = ctx;
-
-	if (o->state)
-		return;
-	begin_row(rows, o);
-	pack_end(rows->p);
-}
-
-/* Packs under @key an array with the items that @visit selects from the failover previews of all @plans. */
-static void pack_rows(struct api *api, const struct site_plans *plans, const char *key, failover_preview_visit visit,
-		      struct pack *p)
-{
-	pack_key(p, key);
-	pack_array(p);
-	for (size_t i = 0; i < plans->n; i++)
-		failover_preview_list(backup_state(api)->backups, &plans->v[i], &(struct backup_job){0}, visit,
-				      &(struct rows){plans->v[i].name, p});
-	pack_end(p);
-}
-
-void site_objects_pack(struct api *api, const struct site_plans *plans, struct pack *p)
-{
-	pack_rows(api, plans, "objects", object_cb, p);
-	pack_rows(api, plans, "remarks", remark_cb, p);
-}
 
 int site_objects_adopt(struct api *api, const struct msgpack_object *object, const char *plan, struct change *c,
 		       struct err *e)

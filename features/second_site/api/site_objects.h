@@ -6,8 +6,6 @@
 
 #include "features/second_site/objects.h"
 
-/* Packs the keys `objects` and `remarks` of the result of site.vms. */
-void site_objects_pack(struct api *api, const struct site_plans *plans, struct pack *p);
 /* Handles the parameter `adopt`, given in @object as KIND/NAME: marks that object of this site as a copy, so that @plan
  * overwrites it with the other site's version. Does nothing if the parameter is missing. */
 int site_objects_adopt(struct api *api, const struct msgpack_object *object, const char *plan, struct change *c,

@@ -12,9 +12,9 @@
 #include "features/second_site/api/site_objects.h"
 #include "features/backup/backup.h"
 #include "features/second_site/kinds/recovery_plan.h"
+#include "features/second_site/handshake.h"
 #include "features/second_site/health.h"
 #include "features/second_site/selection.h"
-#include "features/backup/skipped.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,6 +28,13 @@
 /* clang-format on */
 
 const struct param params_site_plan[] = {PLAN_PARAM, {0}};
+
+const struct param params_site_handover[] = {
+	PLAN_PARAM,
+	{"wait", PARAM_BOOLEAN, .help = "stop the VMs only for a failover that waits at the other site"},
+	{"force", PARAM_BOOLEAN, .help = "stop the VMs although the other site reports an obstacle"},
+	{0},
+};
 
 const struct param params_site_sync[] = {
 	PLAN_PARAM,
@@ -44,104 +51,16 @@ const struct param params_site_failover[] = {
 	 .help = "take over without a handover, and lose the writes since the newest point"},
 	{"skip_sync", PARAM_BOOLEAN, .help = "with unplanned: do not look for a newer point"},
 	{"keep_local", PARAM_BOOLEAN, .help = "continue with the version that this site has written"},
+	{"wait", PARAM_BOOLEAN, .help = "prepare the standbys, and wait for a handover at the other site"},
+	{"peer", PARAM_STRING, .help = "the cluster ID that the plan must have as its peer"},
+	{"give_way", PARAM_BOOLEAN,
+	 .help = "fail back: if this site's version is in conflict, stop it first, and keep it as snapshots"},
 	NO_START_PARAM,
 	AT_PARAM,
 	{0},
 };
 
-/* ---- the members' state and alerts ---- */
-
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
-
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
-
-/* Packs the time and the duration of the last test or failover under @key, or nil if there was none. */
-static void pack_record(struct pack *p, const char *key, const struct site_record *record)
-{
-	pack_key(p, key);
-	if (!record->time) {
-		pack_nil(p);
-		return;
-	}
-	pack_map(p);
-	pack_time(p, "time", record->time);
-	pack_kv_u64(p, "duration_ms", record->duration / USEC_PER_MS);
-	pack_end(p);
-}
-
-/* Packs the entry of site.vms for the member with the index @member in @plan. */
-static void pack_member(struct api *api, const struct recovery_plan_spec *plan, size_t member,
-			const struct site_obstacles *obstacles, struct pack *p)
-{
-	const char *obstacle = obstacles->of[member];
-	struct skipped_disks skipped;
-	struct site_health health;
-	enum site_state state;
-	struct site_view v;
-
-	site_view_of(api->store, api->node, plan, member, &v);
-	skipped_find(api->store, api->node, node_find_vm(api->node, v.row.vm), SKIPPED_ALL, &skipped);
-	site_find_health(backup_state(api)->backups, plan, &v, obstacle, &health);
-	state = site_is_applying(&v) && !health.stall.text[0] ? SITE_IS_READY : v.state;
-	pack_map(p);
-	pack_kv_str(p, "plan", plan->name);
-	pack_kv_str(p, "name", v.name);
-	pack_kv_str(p, "subject", v.row.vm);
-	pack_kv_str(p, "uuid", v.exists ? v.row.uuid : NULL);
-	pack_kv_str(p, "state", site_state_name(state));
-	pack_kv_bool(p, "blocked", state == SITE_IS_READY && health.is_blocked);
-	pack_kv_bool(p, "unverified", state == SITE_IS_READY && obstacles->is_unverified[member]);
-	pack_time(p, "peer_reported", health.reports.heard);
-	pack_time(p, "point_time", v.exists && v.row.role >= SITE_STANDBY ? v.row.point_time : 0);
-	pack_kv_bool(p, "released", v.state == SITE_IS_READY && v.row.is_released);
-	pack_kv_bool(p, "handed_over", v.state == SITE_IS_READY && v.row.is_own);
-	pack_kv_bool(p, "diverged", v.row.has_diverged);
-	pack_kv_str(p, "snapshot", v.row.snapshot[0] ? v.row.snapshot : NULL);
-	pack_kv_str(p, "problem", health.problem[0] ? health.problem : NULL);
-	pack_kv_str(p, "obstacle", obstacle[0] ? obstacle : NULL);
-	pack_kv_str(p, "stall", health.stall.text[0] ? health.stall.text : NULL);
-	site_lag_pack(plan, &v, p);
-	skipped_pack(&skipped, p);
-	pack_record(p, "last_test", &v.row.test);
-	pack_record(p, "last_failover", &v.row.failover);
-	pack_end(p);
-}
-
-int method_site_vms(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	static const struct site_obstacles none;
-	struct site_plans plans = {0};
-
-	(void)params;
-	(void)e;
-	(void)site_plans_refresh(&plans, api->store);
-	pack_map(out);
-	pack_kv_str(out, "cluster", api->cluster);
-	site_objects_pack(api, &plans, out);
-	pack_key(out, "volumes");
-	pack_array(out);
-	for (size_t i = 0; i < plans.n; i++)
-		for (size_t k = 0; k < plans.v[i].n_volumes; k++)
-			pack_member(api, &plans.v[i], k, &none, out);
-	pack_end(out);
-	pack_key(out, "vms");
-	pack_array(out);
-	for (size_t i = 0; i < plans.n; i++) {
-		struct site_obstacles obstacles;
-
-		site_find_obstacles(backup_state(api)->backups, &plans.v[i], &obstacles);
-		for (size_t k = plans.v[i].n_volumes; k < plans.v[i].n_members; k++)
-			pack_member(api, &plans.v[i], k, &obstacles, out);
-	}
-	pack_end(out);
-	pack_end(out);
-	site_plans_free(&plans);
-	return 0;
-}
+/* ---- alerts ---- */
 
 /* Adds the alerts of one member of @plan. Returns true if the other site has never reported the member's standby. */
 static bool find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, size_t member,
@@ -265,6 +184,13 @@ static void add_rewind(const struct site_view *v, const struct backup_job *job, 
 			   v->state == SITE_IS_READY ? held : "");
 }
 
+static const char *condition_of_start(const struct site_view *v, const struct backup_job *job)
+{
+	return job->site_action == SITE_FAIL_OVER && !v->row.is_released && !job->awaits_peer
+		       ? ", but only if the other site has handed it over by then"
+		       : "";
+}
+
 /* Adds to a dry run's @effects whether @job would stop, overwrite or start the member @v. */
 static void add_effects(struct api *api, const struct site_view *v, const struct backup_job *job, struct buf *effects)
 {
@@ -283,10 +209,7 @@ static void add_effects(struct api *api, const struct site_view *v, const struct
 		add_loss(v, action, effects);
 	if (is_vm && job_starts_member(v, job) &&
 	    (job->point[0] || !peer_state_start_blockers(api->store, &v->row, job)))
-		effect_add(effects, EFFECT_START, v->kind, v->name, "is started here%s",
-			   action == SITE_FAIL_OVER && !v->row.is_released
-				   ? ", but only if the other site has handed it over by then"
-				   : "");
+		effect_add(effects, EFFECT_START, v->kind, v->name, "is started here%s", condition_of_start(v, job));
 }
 
 /* Returns true if @job would update the standby @v from the target. */
@@ -321,37 +244,118 @@ static void add_hindrance(struct api *api, const struct site_view *v, const stru
 			   may_skip ? " (--skip-sync starts it as it is)" : "", v->row.error);
 }
 
-/* Checks that the job's plan exists and that each member's state allows @job. Collects the job's @effects for a dry
- * run. */
-static int check_plan(struct api *api, const struct backup_job *job, struct buf *effects, struct err *e)
+/* Adds what the other site has last reported about the member @v of a handover. The job reads a newer report. */
+static void add_report(struct api *api, const struct site_view *v, const struct backup_job *job, struct buf *effects)
+{
+	struct site_reports reports;
+
+	if (job->site_action != SITE_HAND_OVER || job->awaits_peer || v->state != SITE_IS_ACTIVE)
+		return;
+	store_site_reports(api->store, v->row.vm, &reports);
+	if (reports.peer.problem[0])
+		effect_add(effects, EFFECT_WARNING, v->kind, v->name,
+			   "had a problem in the other site's last report: %s", reports.peer.problem);
+	else if (!reports.heard)
+		effect_add(effects, EFFECT_WARNING, v->kind, v->name,
+			   "has no standby that the other site has reported");
+}
+
+/* Adds what a failback does to the member @v after it has handed over this site's version, or might do. */
+static void add_failback(const struct site_view *v, const struct backup_job *job, bool has_conflict,
+			 struct buf *effects)
+{
+	if (has_conflict)
+		effect_add(effects, EFFECT_ERASE, v->kind, v->name,
+			   "is replaced by the other site's version; a snapshot keeps this site's");
+	if (has_conflict && !site_is_volume(v->row.vm) && !job->no_start)
+		effect_add(effects, EFFECT_START, v->kind, v->name, "is started here");
+	if (!has_conflict && v->state == SITE_IS_ACTIVE && job->site_action != SITE_FAIL_OVER_WITHOUT_SYNC)
+		effect_add(effects, EFFECT_WARNING, v->kind, v->name,
+			   "is active here, and is shut down and replaced if the other site's newest point shows a "
+			   "takeover; to find out, run kedge site sync first");
+}
+
+static size_t count_members(struct api *api, const struct recovery_plan_spec *plan, enum site_state state)
+{
+	struct site_view v;
+	size_t n = 0;
+
+	for (size_t i = 0; i < plan->n_members; i++) {
+		site_view_of(api->store, api->node, plan, i, &v);
+		n += v.state == state;
+	}
+	return n;
+}
+
+/* Checks that each member's state allows the first action of @job. Collects the job's @effects for a dry run, which
+ * also judges the standbys as they are; the job does that after it has prepared them. */
+static int check_members(struct api *api, const struct recovery_plan_spec *plan, const struct backup_job *job,
+			 struct buf *effects, struct err *e)
+{
+	bool has_conflict = job->gives_way && count_members(api, plan, SITE_IS_IN_CONFLICT) > 0;
+	struct backup_job first = *job;
+
+	if (has_conflict) {
+		first.site_action = SITE_HAND_OVER;
+		first.awaits_peer = true; /* it needs no report */
+	}
+	for (size_t i = 0; i < plan->n_members; i++) {
+		struct site_view v;
+
+		site_view_of(api->store, api->node, plan, i, &v);
+		if (site_check_action(&v, &first, e) < 0)
+			return e->code;
+		add_effects(api, &v, &first, effects);
+		add_hindrance(api, &v, &first, effects);
+		add_report(api, &v, &first, effects);
+		if (job->gives_way)
+			add_failback(&v, job, has_conflict, effects);
+	}
+	site_objects_add_effects(api, plan, &first, effects);
+	if (effects && job->awaits_peer && job->site_action == SITE_FAIL_OVER &&
+	    handshake_check_standbys(backup_state(api)->backups, plan, job->no_start, e) < 0)
+		return err_wrap(e, e->code, "nothing was stopped at the other site");
+	if (job->point[0] && count_members(api, plan, SITE_IS_ACTIVE) == plan->n_members)
+		return err_set_in(e, PROTO_E_CONFLICT, "at",
+				  "recovery plan '%s' is already active at this site; to return to an earlier point, "
+				  "use kedge rollback or kedge restore",
+				  plan->name);
+	return 0;
+}
+
+/* The previous release could not run a job with several actions. Without a conflict, a failback needs only one. */
+static int check_level(struct api *api, const struct recovery_plan_spec *plan, struct backup_job *job, struct err *e)
+{
+	if (store_level(api->store) >= FEATURE_PROCEDURE_JOBS)
+		return 0;
+	job->gives_way = job->gives_way && count_members(api, plan, SITE_IS_IN_CONFLICT) > 0;
+	if (!job->gives_way && !job->awaits_peer)
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT,
+		       "recovery plan '%s': the steps cannot be combined during the rollback window of an upgrade; run "
+		       "`kedge site handover` at each site that runs the VMs, and then `kedge site failover`",
+		       plan->name);
+}
+
+static int check_plan(struct api *api, const struct msgpack_object *params, struct backup_job *job, struct buf *effects,
+		      struct err *e)
 {
 	struct site_plans plans = {0};
 	const struct recovery_plan_spec *plan;
-	bool has_standby = false;
-	int rc = 0;
+	char peer[NAME_BYTES_MAX];
+	int rc;
 
 	(void)site_plans_refresh(&plans, api->store);
 	plan = site_plan_named(&plans, job->source.vm);
 	if (!plan)
 		rc = err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
 			     job->source.vm);
-	for (size_t i = 0; plan && rc == 0 && i < plan->n_members; i++) {
-		struct site_view v;
-
-		site_view_of(api->store, api->node, plan, i, &v);
-		rc = site_check_action(&v, job, e);
-		add_effects(api, &v, job, effects);
-		add_hindrance(api, &v, job, effects);
-		has_standby |= v.state != SITE_IS_ACTIVE;
-	}
-	if (plan)
-		site_objects_add_effects(api, plan, job, effects);
+	else if (unpack_str(unpack_key(params, "peer"), peer, sizeof peer) && strcmp(peer, plan->peer) != 0)
+		rc = err_set_in(e, PROTO_E_INVALID, "peer",
+				"the other site is cluster %s, which is not the plan's peer", peer);
+	else
+		rc = check_level(api, plan, job, e) < 0 ? e->code : check_members(api, plan, job, effects, e);
 	site_plans_free(&plans);
-	if (rc == 0 && job->point[0] && !has_standby)
-		return err_set_in(e, PROTO_E_CONFLICT, "at",
-				  "recovery plan '%s' is already active at this site; to return to an earlier point, "
-				  "use kedge rollback or kedge restore",
-				  job->source.vm);
 	return rc;
 }
 
@@ -361,7 +365,8 @@ static int read_point(const struct msgpack_object *params, struct backup_job *re
 	if (unpack_is_str(unpack_key(params, "at")) &&
 	    (!unpack_str(unpack_key(params, "at"), ret->point, sizeof ret->point) || !ret->point[0]))
 		return err_set_in(e, PROTO_E_INVALID, "at", "at must be a UTC time, a snapshot or a point's ID");
-	if (ret->point[0] && ret->site_action != SITE_FAIL_OVER_UNPLANNED && ret->site_action != SITE_BEGIN_TEST)
+	if (ret->point[0] &&
+	    (ret->gives_way || (ret->site_action != SITE_FAIL_OVER_UNPLANNED && ret->site_action != SITE_BEGIN_TEST)))
 		return err_set_in(
 			e, PROTO_E_INVALID, "at",
 			"only a test, or an unplanned failover that does not skip the sync, can use an earlier point");
@@ -376,28 +381,63 @@ static bool flag(const struct msgpack_object *params, const char *key)
 	return value;
 }
 
+/* Returns true if the plan of @job has an active job that waits for the other site, and loads that. */
+static bool find_waiting(struct api *api, const struct backup_job *job, char ret_id[NAME_BYTES_MAX],
+			 struct backup_job *ret)
+{
+	return store_site_job(api->store, job->source.vm, ret_id) && backup_job_load(api->store, ret_id, ret) &&
+	       ret->awaits_peer;
+}
+
+/* Adds the command that creates @job as @id. If the same job is waiting for the other site, @id becomes its ID instead,
+ * so that an interrupted command can be repeated. An unplanned failover replaces a planned one that waits. */
+static int add_job(struct api *api, const struct msgpack_object *params, struct backup_job *job,
+		   char id[NAME_BYTES_MAX], struct change *c, struct err *e)
+{
+	struct command_job_update cancel = {.action = JOB_CANCEL};
+	struct backup_job active;
+	bool is_waiting = find_waiting(api, job, cancel.id, &active);
+
+	if (is_waiting && job->awaits_peer && active.site_action == job->site_action &&
+	    active.no_start == job->no_start && (active.gives_way || !job->gives_way)) {
+		memcpy(id, cancel.id, NAME_BYTES_MAX);
+		return 0;
+	}
+	if (check_plan(api, params, job, c->effects, e) < 0 ||
+	    site_objects_adopt(api, unpack_key(params, "adopt"), job->source.vm, c, e) < 0)
+		return e->code;
+	if (is_waiting && active.site_action == SITE_FAIL_OVER && takes_over(job->site_action) &&
+	    job->site_action != SITE_FAIL_OVER)
+		change_add(c, &command_job_update_type, &cancel);
+	if (job->awaits_peer || job->gives_way)
+		change_require_level(c, FEATURE_PROCEDURE_JOBS);
+	site_job_create(id, job, &c->bodies);
+	c->n_bodies++;
+	return 0;
+}
+
 /* Validates a request for @action, and adds the command that creates its job. A repeated request only returns the job's
  * ID, without the checks, because the job may have changed the members' state meanwhile. */
 static int create_job(struct api *api, const struct msgpack_object *params, enum site_action action, struct change *c,
 		      struct err *e)
 {
-	struct backup_job job = {.site_action = action, .no_start = flag(params, "no_start")};
+	struct backup_job job = {.site_action = action,
+				 .no_start = flag(params, "no_start"),
+				 .accept_loss = flag(params, "force"),
+				 .awaits_peer = flag(params, "wait"),
+				 .gives_way = flag(params, "give_way")};
 	char id[NAME_BYTES_MAX];
-	struct pack p = {.out = &c->result};
-	struct store_job repeated;
 
+	if (job.awaits_peer && (job.accept_loss || (action != SITE_HAND_OVER && action != SITE_FAIL_OVER)))
+		return err_set_in(e, PROTO_E_INVALID, "wait", "wait excludes force, unplanned and keep_local");
+	if (job.gives_way && action == SITE_KEEP_LOCAL)
+		return err_set_in(e, PROTO_E_INVALID, "give_way", "choose either give_way or keep_local");
 	jobs_derive_id(params, id);
-	pack_map(&p);
-	pack_kv_str(&p, "id", id);
-	pack_end(&p);
-	if (store_job(api->store, id, &repeated))
-		return 0;
-	if (backup_read_name(params, "name", job.source.vm, sizeof job.source.vm, e) < 0 ||
-	    read_point(params, &job, e) < 0 || check_plan(api, &job, c->effects, e) < 0 ||
-	    site_objects_adopt(api, unpack_key(params, "adopt"), job.source.vm, c, e) < 0)
+	if (!store_job(api->store, id, &(struct store_job){0}) &&
+	    (backup_read_name(params, "name", job.source.vm, sizeof job.source.vm, e) < 0 ||
+	     read_point(params, &job, e) < 0 || add_job(api, params, &job, id, c, e) < 0))
 		return e->code;
-	site_job_create(id, &job, &c->bodies);
-	c->n_bodies++;
+	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 	return 0;
 }
 

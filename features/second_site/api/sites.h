@@ -7,7 +7,9 @@
 
 struct trouble_list;
 
-extern const struct param params_site_plan[], params_site_failover[], params_site_sync[], params_site_test[];
+extern const struct param params_site_plan[], params_site_failover[], params_site_sync[], params_site_test[],
+	params_site_handover[];
+extern const struct result site_members_result;
 
 /* site.vms: lists the members of all plans with their state, and the objects that the plans need. */
 int method_site_vms(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that move a recovery plan between two sites.
  *
- * Each step is a job in one cluster. The clusters have no connection, so for a planned failover with --from, the CLI
- * runs the steps in turn: a sync here, a handover at the other site, and the failover here. */
+ * The clusters have no connection, so a planned failover with --from creates a job at each. They wait for each other,
+ * and need no client after that. */
 #include "features/second_site/cli/site.h"
 
 #include "cli/objects/dry_run.h"
 #include "cli/output/times.h"
 #include "features/backup/cli/backup.h"
-#include "features/rehearsals/cli/rehearsals.h"
 #include "features/second_site/cli/site_state.h"
 #include "features/second_site/cli/site_wait.h"
 
@@ -17,34 +16,14 @@
 
 /* ---- reading the plan's state ---- */
 
-/* Returns the entry in the @other site's site.vms result for the same member as @row, or NULL. Members are matched by
- * UUID, or else by name. */
-static const struct msgpack_object *find_row(const struct rpc_answer *other, const struct msgpack_object *row)
-{
-	char subject[NAME_BYTES_MAX], candidate[NAME_BYTES_MAX];
-	const struct msgpack_object *found;
-
-	for (size_t i = 0; *text_of(row, "uuid", subject, sizeof subject) && (found = row_at(other, i)); i++)
-		if (row_has(found, "uuid", subject))
-			return found;
-	(void)row_subject(row, subject);
-	for (size_t i = 0; (found = row_at(other, i)); i++)
-		if (strcmp(row_subject(found, candidate), subject) == 0)
-			break;
-	return found;
-}
-
-/* Returns the number of the plan's members that have @state in @site, and also in @other unless that is NULL. A NULL
- * @state counts all members. */
-static size_t count_members(const struct args *args, const struct rpc_answer *site, const char *state,
-			    const struct rpc_answer *other)
+/* Returns the number of the plan's members that have @state in @site. A NULL @state counts all members. */
+static size_t count_members(const struct args *args, const struct rpc_answer *site, const char *state)
 {
 	const struct msgpack_object *row;
 	size_t n = 0;
 
 	for (size_t i = 0; (row = row_at(site, i)); i++)
-		n += row_is_listed(args, row) && (!state || row_has(row, "state", state)) &&
-		     (!other || row_has(find_row(other, row), "state", state));
+		n += row_is_listed(args, row) && (!state || row_has(row, "state", state));
 	return n;
 }
 
@@ -53,7 +32,7 @@ static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err 
 {
 	int rc = site_ask_vms(args, ret, e);
 
-	if (rc == 0 && count_members(args, ret, NULL, NULL) == 0)
+	if (rc == 0 && count_members(args, ret, NULL) == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
 			       args->words[0]);
 	return rc;
@@ -164,39 +143,42 @@ static int confirm(const struct args *args, const char *consequence, struct err 
 		       : err_set(e, PROTO_E_INVALID, "not confirmed, nothing was changed (use --yes to confirm)");
 }
 
-/* Calls @method for the plan, with the command's options. --no-start is passed only if @is_last. */
-static int ask_step(const struct args *args, enum ask_mode mode, const char *method, bool is_last,
-		    struct rpc_answer *ret, struct err *e)
+/* Calls @method for the plan, with the command's options and @more. */
+static int ask_job(const struct args *args, enum ask_mode mode, const char *method, const struct arg *more,
+		   struct rpc_answer *ret, struct err *e)
 {
-	const struct arg *failover = ARGS(ARG_BOOL("unplanned", option_flag(args, "--unplanned")),
-					  ARG_BOOL("skip_sync", option_flag(args, "--skip-sync")),
-					  ARG_BOOL("keep_local", option_flag(args, "--keep-local")));
+	const struct arg *options =
+		ARGS(ARG_STR("adopt", option_value(args, "--adopt")), ARG_STR("at", option_value(args, "--at")),
+		     ARG_IF(option_flag(args, "--no-start"), ARG_BOOL("no_start", true)));
 
 	return ask_call(args, mode, method,
-			ARGS(ARG_STR("name", args->words[0]), ARG_STR("adopt", option_value(args, "--adopt")),
-			     ARG_STR("at", option_value(args, "--at")),
-			     ARG_IF(strcmp(method, "site.failover") == 0, ARG_ALL(failover)),
-			     ARG_IF(option_flag(args, "--no-start") && is_last, ARG_BOOL("no_start", true))),
+			ARGS(ARG_STR("name", args->words[0]),
+			     ARG_IF(strcmp(method, "site.handover") != 0, ARG_ALL(options)), ARG_ALL(more)),
 			ret, e);
 }
 
-/* Creates a job with @method, prints @progress, and waits for the job. Only the command's last step (@is_last) honors
- * --detach and prints the result. */
-static int run_step(const struct args *args, const char *method, const char *progress, bool is_last, struct err *e)
+/* Creates a job with @method, and prints @progress. */
+static int create_job(const struct args *args, const char *method, const struct arg *more, const char *progress,
+		      char ret_id[NAME_BYTES_MAX], struct err *e)
 {
-	char id[NAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	int rc = ask_step(args, ASK_CHANGE, method, is_last, &answer, e);
+	int rc = ask_job(args, ASK_CHANGE, method, more, &answer, e);
 
-	(void)text_of(answer.result, "id", id, sizeof id);
+	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	rpc_free(&answer);
 	if (rc == 0 && !args->json)
-		(void)printf("%s (kedge job show %s)\n", progress, id);
+		(void)printf("%s (kedge job show %s)\n", progress, ret_id);
 	(void)fflush(stdout);
-	if (rc == 0)
-		rc = site_wait(args, id, is_last && args->detach, e);
-	if (rc < 0 || !is_last)
-		return rc;
+	return rc;
+}
+
+/* Waits for the job @id unless --detach was given, and prints the result. */
+static int finish_job(const struct args *args, const char *id, struct err *e)
+{
+	struct rpc_answer answer = {0};
+
+	if (site_wait(args, id, args->detach, e) < 0)
+		return e->code;
 	if (args->json)
 		(void)printf("{\"id\": \"%s\"}\n", id);
 	else if (!args->detach && site_ask_vms(args, &answer, e) == 0)
@@ -205,9 +187,18 @@ static int run_step(const struct args *args, const char *method, const char *pro
 	return 0;
 }
 
+static int run_job(const struct args *args, const char *method, const struct arg *more, const char *progress,
+		   struct err *e)
+{
+	char id[NAME_BYTES_MAX];
+	int rc = create_job(args, method, more, progress, id, e);
+
+	return rc < 0 ? rc : finish_job(args, id, e);
+}
+
 int command_site_sync(const struct args *args, struct err *e)
 {
-	return run_step(args, "site.sync", "updating the standbys", true, e);
+	return run_job(args, "site.sync", nullptr, "updating the standbys", e);
 }
 
 int command_site_handover(const struct args *args, struct err *e)
@@ -218,7 +209,9 @@ int command_site_handover(const struct args *args, struct err *e)
 	rpc_free(&here);
 	if (rc == 0)
 		rc = confirm(args, "The plan's VMs will be shut down here. They stay stopped until a failover.", e);
-	return rc < 0 ? rc : run_step(args, "site.handover", "stopping the VMs and taking their final points", true, e);
+	return rc < 0 ? rc
+		      : run_job(args, "site.handover", ARGS(ARG_IF(args->force, ARG_BOOL("force", true))),
+				"stopping the VMs and taking their final points", e);
 }
 
 /* ---- failover ---- */
@@ -242,59 +235,6 @@ static int check_options(const struct args *args, struct err *e)
 	return 0;
 }
 
-/* Returns true for the dry run of a failback. The real command would begin with a sync, which may reveal that the other
- * site has taken over; the dry run omits that sync. */
-static bool omits_sync(const struct args *args, bool is_failback)
-{
-	return args->previews && is_failback && !option_flag(args, "--skip-sync");
-}
-
-/* Checks that the other site's plan has every member that this site expects it to hand over. Otherwise the failover
- * would fail for that member after the others have been stopped. */
-static int check_members(const struct args *args, const struct rpc_answer *here, const struct rpc_answer *other,
-			 struct err *e)
-{
-	const struct msgpack_object *row;
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; (row = row_at(here, i)); i++)
-		if (row_is_listed(args, row) && !row_has(row, "state", "active") && !flag_of(row, "released") &&
-		    !row_has(find_row(other, row), "plan", args->words[0]))
-			return err_set(e, PROTO_E_CONFLICT,
-				       "the other site's plan would not hand over %s '%s'; add it there", row_kind(row),
-				       text_of(row, "name", name, sizeof name));
-	return 0;
-}
-
-/* Checks the cluster that --from names, before anything is stopped there. It must be the plan's peer, its plan must
- * have all members, and no VM may be active at both sites without a known conflict. */
-static int check_peer(const struct args *args, const struct rpc_answer *here, const struct args *there,
-		      bool is_failback, struct err *e)
-{
-	struct rpc_answer other = {0}, plan = {0};
-	char cluster[NAME_BYTES_MAX];
-	int rc = ask_plan(there, &other, e);
-
-	if (rc < 0) {
-		rpc_free(&other);
-		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
-	}
-	rc = ask_spec(args, &plan, e);
-	if (rc == 0 && !row_has(unpack_key(plan.result, "spec"), "peer",
-				text_of(other.result, "cluster", cluster, sizeof cluster)))
-		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
-	if (rc == 0 && !omits_sync(args, is_failback) && count_members(args, here, "active", &other) > 0)
-		rc = err_set(e, PROTO_E_CONFLICT,
-			     "a VM is active at both sites, and no backup shows yet which took over; run `kedge backup "
-			     "run` for it at "
-			     "the other site, and repeat the command");
-	if (rc == 0)
-		rc = check_members(args, here, &other, e);
-	rpc_free(&plan);
-	rpc_free(&other);
-	return rc;
-}
-
 /* Returns the warning that the user must confirm before a failover, or NULL if no confirmation is needed. */
 static const char *consequence_of(const struct args *args, bool gives_way)
 {
@@ -308,7 +248,8 @@ static const char *consequence_of(const struct args *args, bool gives_way)
 		       "site\n"
 		       "does not run them: Kedge cannot stop them there.";
 	if (gives_way)
-		return "The VMs will be shut down here, kept as snapshots, and replaced by the other site's version.";
+		return "If the other site has taken the VMs over, they will be shut down here, kept as snapshots, and\n"
+		       "replaced by that site's version.";
 	return option_value(args, "--from") ? "The VMs will be shut down at the other site, and started here." : NULL;
 }
 
@@ -327,175 +268,101 @@ static void print_losses(const struct args *args, const struct rpc_answer *site)
 	(void)fflush(stdout);
 }
 
-/* Checks that the failover can run, shows what it loses, and asks for confirmation. Sets @ret_gives_way if both sites
- * are active, and this site's version must be stopped first. */
-static int prepare(const struct args *args, const struct args *there, bool is_failback, bool *ret_gives_way,
+/* Calls @method as a dry run, and adds its effects to @effects. */
+static int try_job(const struct args *args, const char *method, const struct arg *more, struct buf *effects,
 		   struct err *e)
 {
-	struct rpc_answer here = {0};
-	bool has_conflict;
-	int rc = ask_plan(args, &here, e);
-
-	has_conflict = count_members(args, &here, "conflict", NULL) > 0;
-	*ret_gives_way = has_conflict && is_failback;
-	if (rc == 0 && option_value(args, "--from"))
-		rc = check_peer(args, &here, there, is_failback, e);
-	print_losses(args, &here);
-	rpc_free(&here);
-	if (rc == 0 && has_conflict && !is_failback && !option_flag(args, "--keep-local"))
-		return err_set(e, PROTO_E_CONFLICT,
-			       "the VMs are active at both sites; take the other site's version with `kedge site "
-			       "failback %s`, or "
-			       "keep this one with --keep-local",
-			       args->words[0]);
-	if (rc == 0 && option_value(args, "--at") && !args->yes && !args->previews)
-		rc = show_points(args, NULL, e);
-	return rc == 0 && consequence_of(args, *ret_gives_way) ? confirm(args, consequence_of(args, *ret_gives_way), e)
-							       : rc;
-}
-
-/* Fails if a standby is stalled or would not start here. This runs before the other site stops its VMs, which would
- * otherwise stay stopped at both sites. */
-static int check_obstacles(const struct args *args, struct err *e)
-{
-	struct rpc_answer here = {0};
-	int rc = site_ask_vms(args, &here, e);
-	const struct msgpack_object *row;
-
-	for (size_t i = 0; rc == 0 && (row = row_at(&here, i)); i++) {
-		char name[NAME_BYTES_MAX], obstacle[CELL_BYTES];
-
-		if (!row_is_listed(args, row))
-			continue;
-		if (*text_of(row, "stall", obstacle, sizeof obstacle))
-			rc = err_set(e, PROTO_E_CONFLICT, "nothing was stopped at the other site: %s '%s': %s",
-				     row_kind(row), text_of(row, "name", name, sizeof name), obstacle);
-		else if (!option_flag(args, "--no-start") && *text_of(row, "obstacle", obstacle, sizeof obstacle))
-			rc = err_set(e, PROTO_E_CONFLICT,
-				     "VM '%s' would not start here, so nothing was stopped at the other site: %s; "
-				     "correct that, or use --no-start",
-				     text_of(row, "name", name, sizeof name), obstacle);
-	}
-	rpc_free(&here);
-	return rc;
-}
-
-/* Calls @method as a dry run, and adds its effects to @effects. */
-static int try_step(const struct args *args, const char *method, struct buf *effects, struct err *e)
-{
 	struct rpc_answer answer = {0};
-	int rc = ask_step(args, ASK_DRY_RUN, method, strcmp(method, "site.handover") != 0, &answer, e);
+	int rc = ask_job(args, ASK_DRY_RUN, method, more, &answer, e);
 
 	dry_run_add_all(effects, answer.result);
 	rpc_free(&answer);
 	return rc;
 }
 
-/* Adds two kinds of effects that the cluster's dry run cannot show: what the failover does after this site's own
- * handover, and what depends on the synchronization, which a dry run skips. */
-static int add_later_effects(const struct args *args, bool is_failback, bool gives_way, struct buf *effects,
-			     struct err *e)
+/* Prints the dry run of a failover or test, after the @effects at the other site, which it frees. */
+static int preview(const struct args *args, const char *method, const struct arg *more, struct buf *effects,
+		   struct err *e)
 {
-	struct rpc_answer here = {0};
-	const struct msgpack_object *row;
-	char name[NAME_BYTES_MAX];
-	int rc = site_ask_vms(args, &here, e);
+	int rc = try_job(args, method, more, effects, e);
 
-	for (size_t i = 0; (row = row_at(&here, i)); i++) {
-		if (!row_is_listed(args, row))
-			continue;
-		(void)text_of(row, "name", name, sizeof name);
-		if (gives_way)
-			dry_run_add(effects, "erase", row_kind(row), name,
-				    "is replaced by the other site's version; a snapshot keeps this site's");
-		if (gives_way && !row_is_volume(row) && !option_flag(args, "--no-start"))
-			dry_run_add(effects, "start", "vm", name, "is started here");
-		if (!gives_way && omits_sync(args, is_failback) && row_has(row, "state", "active"))
-			dry_run_add(effects, "warning", row_kind(row), name,
-				    "is active here, and is shut down and replaced if the other site's newest point "
-				    "shows a takeover; to find out, run kedge site sync first");
-	}
-	rpc_free(&here);
-	return rc;
-}
-
-/* Prints the dry run of a failover, failback or test, with the effects at both sites. */
-static int preview(const struct args *args, const struct args *there, bool is_failback, bool gives_way, struct err *e)
-{
-	struct buf effects = {0};
-	int rc = gives_way ? try_step(args, "site.handover", &effects, e) : 0;
-
-	if (rc == 0 && there->context)
-		rc = check_obstacles(args, e);
-	if (rc == 0 && there->context)
-		rc = try_step(there, "site.handover", &effects, e);
-	if (rc == 0 && !gives_way)
-		rc = try_step(args, option_flag(args, "--test") ? "site.test" : "site.failover", &effects, e);
 	if (rc == 0 && option_value(args, "--at"))
-		rc = show_points(args, &effects, e);
+		rc = show_points(args, effects, e);
 	if (rc == 0)
-		rc = add_later_effects(args, is_failback, gives_way, &effects, e);
-	if (rc == 0)
-		return dry_run_report_effects(args, &effects, e);
-	buf_free(&effects);
+		return dry_run_report_effects(args, effects, e);
+	buf_free(effects);
 	return rc;
 }
 
-/* Rehearses the start of each standby, so that check_obstacles() has fresh results. If the rehearsal cannot be run,
- * this only warns: a trial may hang, and only a failed trial refuses the failover. */
-static void rehearse(const struct args *args)
+/* Finds the cluster ID of the other site, and adds the @effects of its handover. */
+static int try_handover(const struct args *there, char ret_peer[NAME_BYTES_MAX], struct buf *effects, struct err *e)
 {
-	struct rpc_answer answer = {0};
-	struct err e = {0};
+	struct rpc_answer other = {0};
+	int rc = ask_plan(there, &other, e);
 
-	if (option_flag(args, "--no-start"))
-		return;
-	if (!args->json)
-		(void)printf("rehearsing the start of the standbys\n");
-	(void)fflush(stdout);
-	if (rehearsals_run(args, &answer, &e) < 0)
-		print_warning("the start of the standbys is not verified: %s", e.text);
-	rpc_free(&answer);
+	(void)text_of(other.result, "cluster", ret_peer, NAME_BYTES_MAX);
+	rpc_free(&other);
+	if (rc < 0)
+		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
+	rc = try_job(there, "site.handover", ARGS(ARG_BOOL("wait", true)), effects, e);
+	return rc < 0 ? err_wrap(e, rc, "the other site") : 0;
 }
 
-/* Runs the jobs of a failover in order. With --from, the standbys are updated while the other site still runs the VMs,
- * which keeps the downtime short. */
-static int run_steps(const struct args *args, const struct args *there, bool gives_way, struct err *e)
+/* Creates the jobs at both sites, and follows them. The failover ends soon after a handover that has failed. */
+static int run_both_jobs(const struct args *args, const struct args *there, const struct arg *failover, struct err *e)
 {
-	int rc = 0;
+	char id[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
 
-	if (gives_way)
-		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
-			      e);
-	if (rc == 0 && there->context)
-		rc = run_step(args, "site.sync", "updating the standbys", false, e);
-	if (rc == 0 && there->context) {
-		rehearse(args);
-		rc = check_obstacles(args, e);
-	}
-	if (rc == 0 && there->context)
-		rc = run_step(there, "site.handover", "stopping the VMs at the other site", false, e);
-	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
+	if (create_job(args, "site.failover", failover, "preparing the standbys, and then taking over", id, e) < 0 ||
+	    create_job(there, "site.handover", ARGS(ARG_BOOL("wait", true)), "then stopping the VMs at the other site",
+		       other, e) < 0)
+		return e->code;
+	if (args->detach || site_wait(there, other, false, e) == 0)
+		return finish_job(args, id, e);
+	site_wait_briefly(args, id);
+	return err_wrap(e, e->code, "the other site");
 }
 
-/* Runs a failover or a failback, or its dry run. A failback begins with a sync, to detect whether both sites are
- * active. */
+/* Shows what the failover loses, and asks for confirmation. */
+static int confirm_failover(const struct args *args, const struct rpc_answer *here, bool gives_way, struct err *e)
+{
+	print_losses(args, here);
+	if (option_value(args, "--at") && !args->yes && show_points(args, NULL, e) < 0)
+		return e->code;
+	return consequence_of(args, gives_way) ? confirm(args, consequence_of(args, gives_way), e) : 0;
+}
+
+/* Runs a failover or a failback, or its dry run. */
 static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
+	char peer[NAME_BYTES_MAX] = "";
+	struct rpc_answer here = {0};
+	struct buf effects = {0};
 	struct args there = *args;
-	bool gives_way = false;
-	int rc = is_failback && !option_flag(args, "--skip-sync") && !args->previews
-			 ? run_step(args, "site.sync", "checking the other site", false, e)
-			 : 0;
+	int rc = ask_plan(args, &here, e);
+	bool gives_way =
+		is_failback && count_members(args, &here, "active") + count_members(args, &here, "conflict") > 0;
+	const struct arg *failover = ARGS(ARG_BOOL("unplanned", option_flag(args, "--unplanned")),
+					  ARG_BOOL("skip_sync", option_flag(args, "--skip-sync")),
+					  ARG_BOOL("keep_local", option_flag(args, "--keep-local")),
+					  ARG_IF(gives_way, ARG_BOOL("give_way", true)),
+					  ARG_IF(option_value(args, "--from"), ARG_BOOL("wait", true)),
+					  ARG_IF(option_value(args, "--from"), ARG_STR("peer", peer)));
 
 	there.context = option_value(args, "--from");
 	there.dir = NULL;
-	if (rc == 0)
-		rc = prepare(args, &there, is_failback, &gives_way, e);
+	if (rc == 0 && there.context)
+		rc = try_handover(&there, peer, &effects, e);
+	if (rc == 0 && !args->previews)
+		rc = confirm_failover(args, &here, gives_way, e);
+	rpc_free(&here);
+	if (rc == 0 && args->previews)
+		return preview(args, "site.failover", failover, &effects, e);
+	buf_free(&effects);
 	if (rc < 0)
 		return rc;
-	return args->previews ? preview(args, &there, is_failback, gives_way, e)
-			      : run_steps(args, &there, gives_way, e);
+	return there.context ? run_both_jobs(args, &there, failover, e)
+			     : run_job(args, "site.failover", failover, "taking over the VMs", e);
 }
 
 int command_site_failover(const struct args *given, struct err *e)
@@ -506,11 +373,11 @@ int command_site_failover(const struct args *given, struct err *e)
 	if (check_options(args, e) < 0 || resolve_at(args, utc, e) < 0)
 		return e->code;
 	if (option_flag(args, "--test") && args->previews)
-		return preview(args, &(struct args){0}, false, false, e);
+		return preview(args, "site.test", nullptr, &(struct buf){0}, e);
 	if (option_flag(args, "--test"))
-		return run_step(args, "site.test", "starting the test; to end it, use --end-test", true, e);
+		return run_job(args, "site.test", nullptr, "starting the test; to end it, use --end-test", e);
 	if (option_flag(args, "--end-test"))
-		return run_step(args, "site.end_test", "stopping the test and resetting the disks", true, e);
+		return run_job(args, "site.end_test", nullptr, "stopping the test and resetting the disks", e);
 	return take_over(args, false, e);
 }
 

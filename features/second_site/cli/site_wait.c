@@ -10,6 +10,7 @@
 
 #define POLL_EVERY   (50 * USEC_PER_MS)
 #define STALLS_EVERY USEC_PER_SEC
+#define BRIEF_WAIT   (10 * USEC_PER_SEC)
 
 struct waiting {
 	const char *id;
@@ -54,13 +55,15 @@ static void report(const struct args *args, struct waiting *w)
 static int poll_job_cb(struct follow *f, struct err *e)
 {
 	struct waiting *w = f->ctx;
-	char state[16];
+	char state[16], waiting[CELL_BYTES];
 
 	if (strcmp(text_of(unpack_key(f->result, "job"), "state", state, sizeof state), "running") != 0 &&
 	    strcmp(state, "pending") != 0)
 		return 0;
 	if (clock_boottime() >= w->next)
 		report(f->args, w);
+	if (*text_of(unpack_key(f->result, "job"), "waiting", waiting, sizeof waiting))
+		return err_set(e, PROTO_E_NOT_YET, "job %s is %s: %.256s", w->id, state, waiting);
 	return err_set(e, PROTO_E_NOT_YET, "job %s is %s", w->id, state);
 }
 
@@ -77,4 +80,14 @@ int site_wait(const struct args *args, const char *id, bool detaches, struct err
 		(void)cli_follow(&f, &(struct err){0});
 	buf_free(&w.printed);
 	return detaches ? 0 : job_wait(args, id, node, e);
+}
+
+void site_wait_briefly(const struct args *args, const char *id)
+{
+	struct waiting w = {.id = id};
+	struct follow f = FOLLOW(args, poll_job_cb, .method = "job.show", .params = ARGS(ARG_STR("name", id)),
+				 .ctx = &w, .every = POLL_EVERY, .end = clock_boottime() + BRIEF_WAIT);
+
+	(void)cli_follow(&f, &(struct err){0});
+	buf_free(&w.printed);
 }

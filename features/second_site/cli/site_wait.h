@@ -8,5 +8,7 @@
 /* Waits for the job @id like job_wait(), and meanwhile prints the stalls of the plan named by the first word of @args.
  * With @detaches, it prints the current stalls and returns immediately. */
 int site_wait(const struct args *args, const char *id, bool detaches, struct err *e);
+/* Waits a few seconds for the job @id to end, whatever its outcome. */
+void site_wait_briefly(const struct args *args, const char *id);
 
 #endif

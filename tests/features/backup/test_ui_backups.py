@@ -288,7 +288,7 @@ class Backups(test_ui.UiCase):
         self.b.click(label)
         for name, text in fields.items():
             self.b.fill(name, text)
-        if label in ("Test", "Fail over", "Resume here"):
+        if label in ("Test", "Fail over", "Fail back", "Resume here"):
             self.b.click(selector="[name=start_vms]")
         self.confirm(button, outcome)
 
@@ -329,7 +329,7 @@ class Backups(test_ui.UiCase):
         self.assertIn("test failover at " + self.points("db")[0]["time"], str(other.kedge(1, "job", "ls")))
         b.shows("db testing", PLAN)
         self.operate("End test", "End test", "End of the test of shop succeeded")
-        self.operate("Fail over", "Fail over", "Failover of shop failed: the other site has not handed over")
+        self.operate("Fail over", "Fail over", "Failover of shop started")
         b.resize(browser.PHONE)
         b.shows(MARKUP, PLAN)
         self.assertEqual((b.texts("#mark, img[src=x]"), b.overflow()), ([], 0))
@@ -342,11 +342,9 @@ class Backups(test_ui.UiCase):
         self.visit(c, "recovery-plans")
         self.sync()
         b.shows("db active at both sites", PLAN)
-        self.operate("Fail back", "Shut down here", "Handover of shop succeeded")
+        self.operate("Fail back", "Shut down here", "Failback of shop started")
         other.command(1, "site", "handover", "shop", "--yes", timeout=300)
-        self.sync()
-        b.shows("The other site has handed over", PLAN)
-        self.operate("Fail over", "Fail over", "Failover of shop succeeded")
+        b.shows("db active here", PLAN)
         self.operate("Hand over", "Hand over", "Handover of shop succeeded")
         b.shows("This site has handed over", PLAN)
         self.operate("Resume here", "Resume here", "Failover of shop succeeded", confirmation="shop")

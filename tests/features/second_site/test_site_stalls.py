@@ -70,7 +70,7 @@ class FullDisk(Sites):
         run(a, "cert", "issue", "ada", "--role", "admin", "--output", a.root + "/ada")
         for more in ("--dry-run", "--yes"):
             self.assertRegex(self.refused("site", "failover", "shop", "--no-start", "--from", a.root + "/ada", more),
-                             "nothing was stopped.*" + cause)
+                             "(nothing|no VM) was stopped.*" + cause)
         self.assertEqual([state(a, vm)["state"] for vm in self.vms], ["active"] * 2)
 
         writer = Writer(a, "db", MIB, 0)

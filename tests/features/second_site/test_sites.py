@@ -491,7 +491,8 @@ class WithGuests(Sites):
         self.assertIn("a test copy", b.command(1, "vm", "patch", "db", "--dry-run", check=False).stderr)
         site(b, "failover", "shop", "--end-test")
         self.assertEqual((content(b, "db.root"), b.qemus("db")), (standby, []))
-        self.assertEqual(glob.glob("%s/%s/*" % (self.nas, b.id)), [], "the test was backed up")
+        self.assertEqual([path for path in glob.glob("%s/%s/*" % (self.nas, b.id)) if "/configuration." not in path],
+                         [], "the test was backed up")
 
         site(b, "failover", "shop", "--from", a.context, "--yes")
         self.assertEqual(a.qemus("db") + a.qemus("web"), [])

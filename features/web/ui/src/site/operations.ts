@@ -24,7 +24,7 @@ function stillRunning(): Child {
 function plannedText(vms: SiteVm[]): Child {
   return [
     h('p', {}, 'The VMs start here from their final points, so no write is lost. A failback is the same operation in the other direction.'),
-    !vms.every(vm => vm.released) && note('warn', 'No handover has arrived yet. Choose Hand over at the other site first; without it, the failover is refused.'),
+    !vms.every(vm => vm.released) && note('warn', 'The failover prepares the standbys, and then waits ten minutes for you to choose Hand over at the other site.'),
   ];
 }
 
@@ -61,7 +61,7 @@ function failOver(plan: string): void {
       const unplanned = isUnplanned(values);
       if (unplanned) checkConfirmation(plan, values);
       await runJob(`Failover of ${plan}`, 'site.failover',
-        { name: plan, unplanned, at: values.at, skip_sync: unplanned && !values.at && !values.sync_first, no_start: !values.start_vms });
+        { name: plan, unplanned, wait: !unplanned && !standbys().every(vm => vm.released), at: values.at, skip_sync: unplanned && !values.at && !values.sync_first, no_start: !values.start_vms });
     },
   });
 }
@@ -71,9 +71,11 @@ function handOver(plan: string): void {
     title: `Hand over ${plan} to the other site`, confirm: 'Hand over', isDestructive: true,
     text: () => [
       h('p', {}, h('strong', {}, 'The VMs are shut down here, '), 'and their final points go to the target. This site then keeps them as standbys.'),
-      h('p', {}, 'They stay stopped until you choose Fail over at the other site, or Resume here.'),
+      h('p', {}, 'Choose Fail over at the other site first, which then starts them as soon as they arrive. ',
+        'Otherwise they stay stopped until you do, or choose Resume here.'),
     ],
-    submit: () => runJob(`Handover of ${plan}`, 'site.handover', { name: plan }),
+    fields: () => ({ ignore_obstacles: { type: 'boolean', default: false, description: 'stop them even if the other site reports that it could not start them' } }),
+    submit: values => runJob(`Handover of ${plan}`, 'site.handover', { name: plan, force: values.ignore_obstacles === true }),
   });
 }
 
@@ -81,13 +83,11 @@ function failBack(plan: string): void {
   askFor({
     title: `Fail back ${plan} to this site`, confirm: 'Shut down here', isDestructive: true,
     text: () => [
-      h('p', {}, 'The VMs continue here with the other site’s version. This button performs the first of three steps:'),
-      h('ol.steps', {},
-        h('li', {}, h('strong', {}, 'The VMs are shut down here. '), 'This site’s version is kept as snapshots, and the disks receive the other site’s.'),
-        h('li', {}, 'At the other site, choose Hand over.'),
-        h('li', {}, 'At this site, choose Fail over.')),
+      h('p', {}, h('strong', {}, 'The VMs are shut down here. '), 'This site’s version is kept as snapshots, and the disks receive the other site’s.'),
+      h('p', {}, 'The failback then waits ten minutes for you to choose Hand over at the other site, and starts the VMs here.'),
     ],
-    submit: () => runJob(`Handover of ${plan}`, 'site.handover', { name: plan }),
+    fields: () => ({ start_vms: START }),
+    submit: values => runJob(`Failback of ${plan}`, 'site.failover', { name: plan, give_way: true, wait: true, no_start: !values.start_vms }),
   });
 }
 
