@@ -106,6 +106,14 @@ export type CapacityForecast = {
   start: number; step_sec: number; history_hours_min: number; resources: ResourceForecast[]; outdated?: boolean;
 };
 
+export type Catalog = {
+  images: CatalogImage[]; outdated?: boolean;
+};
+
+export type CatalogImage = {
+  name: string; description: string; directory: string; file: string; checksums: string;
+};
+
 export type Change = {
   kind: string; name: string; action: 'create' | 'update' | 'none'; fields?: ChangedField[]; restart?: boolean;
   taken?: TakenVolume[]; deleted_uuid?: string; networks?: string[];
@@ -143,6 +151,11 @@ export type ComplianceResultList = {
 
 export type ComplianceSummary = {
   policies: number; violations: number; exempted: number; outdated?: boolean;
+};
+
+export type ContainerFiles = {
+  files_disk: string; former_root: string; has_data_disk: boolean; is_root_older: boolean; is_former_needed: boolean;
+  is_current: boolean; has_runtime: boolean; encrypts: boolean; outdated?: boolean;
 };
 
 export type DeletedVm = {
@@ -368,6 +381,10 @@ export type Impact = {
   effects?: Effect[]; effects_omitted?: number; outdated?: boolean;
 };
 
+export type ImportPlacement = {
+  elsewhere?: boolean; encrypted?: boolean;
+};
+
 export type ImportedFiles = {
   id: string; name: string; action: 'created' | 'continued' | 'resynced' | 'kept' | 'refused'; text: string;
 };
@@ -580,6 +597,11 @@ export type ObjectHealth = {
   kind: string; name: string; revision: number; health: Health;
 };
 
+export type OvaImportStatus = {
+  state: 'importing' | 'imported' | 'failed'; job: string | null; error: string | null; warning?: string;
+  left_out?: Json;
+};
+
 export type PatchPlanStatus = {
   state: 'idle' | 'running' | 'done' | 'incomplete' | 'failed' | 'halted'; progress: string | null;
   started: string | null; next_run: string | null; patched: number; up_to_date: number; skipped: number;
@@ -751,6 +773,34 @@ export type SelftestReport = {
 
 export type ServiceTarget = {
   name: string; state: 'up' | 'down' | 'checking' | 'withheld'; reason: string | null;
+};
+
+export type SiteMember = {
+  plan: string; name: string; subject: string; uuid: string | null;
+  state: 'active' | 'conflict' | 'leaving' | 'missing' | 'syncing' | 'ready' | 'testing'; blocked: boolean;
+  unverified: boolean; peer_reported: string | null; point_time: string | null; released: boolean;
+  handed_over: boolean; diverged: boolean; snapshot: string | null; problem: string | null; obstacle: string | null;
+  stall: string | null; rpo_ms: number | null; lag_ms: number | null; lag_is_estimate: boolean; loss: string | null;
+  delta_error: string | null; skipped_disks?: string[]; last_test: SiteRecord | null;
+  last_failover: SiteRecord | null;
+};
+
+export type SiteMembers = {
+  cluster: string; objects: SiteObject[]; remarks: SiteRemark[]; volumes: SiteMember[]; vms: SiteMember[];
+  outdated?: boolean;
+};
+
+export type SiteObject = {
+  plan: string; kind: string; name: string; problem: string | null; state: 'carried' | 'own' | 'missing';
+  blocked: boolean;
+};
+
+export type SiteRecord = {
+  time: string; duration_ms: number;
+};
+
+export type SiteRemark = {
+  plan: string; kind: string; name: string; problem: string | null;
 };
 
 export type SiteVersions = {
@@ -990,35 +1040,33 @@ export interface Results {
   'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
   'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
   'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList; 'image.capture': JobId;
-  'image.catalog': Record<string, never>; 'image.convert': Record<string, never>; 'image.download': JobId;
-  'image.have': Record<string, never>; 'image.install': Record<string, never>; 'image.list': Record<string, never>;
-  'image.rm': Record<string, never>; 'incident.annotate': Record<string, never>; 'incident.list': IncidentList;
-  'incident.show': IncidentReport; 'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails;
-  'key-provider.test': Record<string, never>; 'login.end': Record<string, never>; 'login.list': CliLogins;
-  'login.revoke': LoginRevocation; 'metrics': MetricsText; 'metrics.history': MetricsHistory;
-  'metrics.top': MetricsTop; 'network.list': Record<string, never>; 'node.abandon': Abandonment;
-  'node.address': Record<string, never>; 'node.block_devices': BlockDeviceList;
-  'node.check_updates': Record<string, never>; 'node.clear_disk_errors': ClearedDiskErrors;
-  'node.create_pool': DiskChange; 'node.devices': Record<string, never>; 'node.discard_kept': KeptReplicaList;
-  'node.disks': NodeDisks; 'node.drain': NodeDrain; 'node.evacuate': Record<string, never>;
-  'node.fence_ack': Record<string, never>; 'node.hardware': NodeHardware; 'node.last_selftest': SelftestReport;
-  'node.list': Record<string, never>; 'node.logs': NodeLog; 'node.mount_pool': DiskChange;
-  'node.packages': NodePackages; 'node.power': NodePower; 'node.reboot': Record<string, never>;
-  'node.removal': NodeRemoval; 'node.remove': Record<string, never>; 'node.selftest': NodeCheckList;
-  'node.set_aside': Record<string, never>; 'node.show': Record<string, never>; 'node.shutdown': Record<string, never>;
-  'node.sleep': NodePower; 'node.start_selftest': SelftestReport; 'node.take_back': Record<string, never>;
-  'node.undrain': NodeDrain; 'node.wake': NodePower; 'notification.test': NotificationTest;
-  'patch-plan.cancel': Record<string, never>; 'patch-plan.run': PatchRun; 'pool.import': PoolImport;
-  'pool.list': PoolList; 'pool.show': PoolList; 'project.list': Record<string, never>;
+  'image.catalog': Catalog; 'image.convert': JobId; 'image.download': JobId; 'image.have': Record<string, never>;
+  'image.install': JobId; 'image.list': Record<string, never>; 'image.rm': Record<string, never>;
+  'incident.annotate': Record<string, never>; 'incident.list': IncidentList; 'incident.show': IncidentReport;
+  'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': Record<string, never>;
+  'login.end': Record<string, never>; 'login.list': CliLogins; 'login.revoke': LoginRevocation;
+  'metrics': MetricsText; 'metrics.history': MetricsHistory; 'metrics.top': MetricsTop;
+  'network.list': Record<string, never>; 'node.abandon': Abandonment; 'node.address': Record<string, never>;
+  'node.block_devices': BlockDeviceList; 'node.check_updates': Record<string, never>;
+  'node.clear_disk_errors': ClearedDiskErrors; 'node.create_pool': DiskChange; 'node.devices': Record<string, never>;
+  'node.discard_kept': KeptReplicaList; 'node.disks': NodeDisks; 'node.drain': NodeDrain;
+  'node.evacuate': Record<string, never>; 'node.fence_ack': Record<string, never>; 'node.hardware': NodeHardware;
+  'node.last_selftest': SelftestReport; 'node.list': Record<string, never>; 'node.logs': NodeLog;
+  'node.mount_pool': DiskChange; 'node.packages': NodePackages; 'node.power': NodePower;
+  'node.reboot': Record<string, never>; 'node.removal': NodeRemoval; 'node.remove': Record<string, never>;
+  'node.selftest': NodeCheckList; 'node.set_aside': Record<string, never>; 'node.show': Record<string, never>;
+  'node.shutdown': Record<string, never>; 'node.sleep': NodePower; 'node.start_selftest': SelftestReport;
+  'node.take_back': Record<string, never>; 'node.undrain': NodeDrain; 'node.wake': NodePower;
+  'notification.test': NotificationTest; 'patch-plan.cancel': Record<string, never>; 'patch-plan.run': PatchRun;
+  'pool.import': PoolImport; 'pool.list': PoolList; 'pool.show': PoolList; 'project.list': Record<string, never>;
   'recovery.plan': Record<string, never>; 'recovery.run': Record<string, never>;
   'recovery.skip': Record<string, never>; 'rehearsal.list': RehearsalList; 'rehearsal.start': RehearsalRound;
   'resource.apply': Changes; 'resource.get': Resource; 'resource.health': HealthList; 'resource.impact': Impact;
-  'resource.list': ResourceList; 'site.cancel_reboot': Record<string, never>; 'site.end_test': Record<string, never>;
-  'site.failover': Record<string, never>; 'site.handover': Record<string, never>;
-  'site.reboot': Record<string, never>; 'site.rebuild': JobId; 'site.rebuild_plan': RebuildPlan;
-  'site.resume': Record<string, never>; 'site.show': Record<string, never>; 'site.shutdown': Record<string, never>;
-  'site.sync': Record<string, never>; 'site.test': Record<string, never>; 'site.versions': SiteVersions;
-  'site.vms': Record<string, never>; 'source.sync': Record<string, never>; 'stack.list': Record<string, never>;
+  'resource.list': ResourceList; 'site.cancel_reboot': Record<string, never>; 'site.end_test': JobId;
+  'site.failover': JobId; 'site.handover': JobId; 'site.reboot': Record<string, never>; 'site.rebuild': JobId;
+  'site.rebuild_plan': RebuildPlan; 'site.resume': Record<string, never>; 'site.show': Record<string, never>;
+  'site.shutdown': Record<string, never>; 'site.sync': JobId; 'site.test': JobId; 'site.versions': SiteVersions;
+  'site.vms': SiteMembers; 'source.sync': Record<string, never>; 'stack.list': Record<string, never>;
   'status': Record<string, never>; 'task.list': TaskList; 'timing.set': Record<string, never>;
   'timing.show': Record<string, never>; 'token.create': Record<string, never>; 'token.seed': Record<string, never>;
   'usage.report': UsageReport; 'user.activity': Record<string, never>; 'user.change_password': UserCredential;
@@ -1028,7 +1076,7 @@ export interface Results {
   'vm-set.drained': Record<string, never>; 'vm.agent': Record<string, never>; 'vm.cancel_move': Record<string, never>;
   'vm.console': Record<string, never>; 'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList;
   'vm.encrypt': Record<string, never>; 'vm.erase': Impact; 'vm.explain': Record<string, never>;
-  'vm.files': Record<string, never>; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
+  'vm.files': ContainerFiles; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
   'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>; 'vm.list': Record<string, never>;
   'vm.move': Record<string, never>; 'vm.patch': PatchRun; 'vm.reach': ReachDiagnosis;
   'vm.reconnect': Record<string, never>; 'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>;
