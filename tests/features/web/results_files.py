@@ -2,6 +2,7 @@
 """The files that derive from the tables of results: the reference, the UI's types and the CLI's columns."""
 import json
 import pathlib
+import re
 
 import harness
 
@@ -102,7 +103,11 @@ def script_types(document):
     parts += ["export type %s = {\n%s\n};\n" % (name, wrapped(script_members(document, schema)))
               for name, schema in document.results.items()]
     methods = ["'%s': %s" % (method, result or "Record<string, never>") for method, result in document.methods.items()]
-    return "\n".join([*parts, "export interface Results {\n%s\n}\n" % wrapped(methods)])
+    statuses = ["'%s': %s" % (re.sub(r"\B(?=[A-Z])", "-", name.removesuffix("Status")).lower(), name)
+                for name in document.results
+                if name.endswith("Status") and document.is_kind(name.removesuffix("Status"))]
+    return "\n".join([*parts, "export interface Statuses {\n%s\n}\n" % wrapped(statuses),
+                      "export interface Results {\n%s\n}\n" % wrapped(methods)])
 
 
 def columns(document):
