@@ -37,7 +37,8 @@ class Leaving(unittest.TestCase):
                   json.loads(done.stderr)["error"]]
         for error in errors:
             self.assertIn("no other node can run till", error["cause"])
-            self.assertEqual((error["symbol"], error["remedy"]), ("conflict", {"method": None, "params": {"force": True}}))
+            self.assertEqual((error["symbol"], error["remedy"]),
+                             ("conflict", {"method": None, "params": {"force": True}}))
         self.assertEqual(self.state(node), "up")
         self.api.ok("POST", f"/v1/nodes/{node}/drain", {"force": True})
         self.until(lambda: not self.c.qemus("till"), "till is shut down")

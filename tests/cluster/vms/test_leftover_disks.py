@@ -69,7 +69,8 @@ class Leftovers(unittest.TestCase):
 
         for turn in 1, 2:
             before = {name: volume for name, volume in self.ids("fresh").items() if "-old" not in name}
-            self.assertEqual(self.api.ok("POST", "/v1/vms?leftover_disks=set-aside", document)["changes"][0]["taken"], [])
+            created = self.api.ok("POST", "/v1/vms?leftover_disks=set-aside", document)
+            self.assertEqual(created["changes"][0]["taken"], [])
             after = self.ids("fresh")
             self.assertEqual({name: after[f"{name}-old{turn}"] for name in before}, before)
             self.assertEqual(len(set(after.values())), 3 * (turn + 1))

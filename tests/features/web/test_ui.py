@@ -133,7 +133,7 @@ class Pages(UiCase):
             b.click("Evacuate and remove")
             b.shows("Volume pair will have only 1 of 2 replicas", "dialog")
             b.click("Start removal")
-        c.call(1, "node.evacuate", name="n2", session=7, num=1)
+        web.client(c).ok("POST", "/v1/rpc/node.evacuate", {"name": "n2"})
         b.click("Cancel removal")
         b.wait(lambda: not b.find("[data-removal]"), "the removal is cancelled")
         b.shows("pair 2 of 2 in sync", "main")
