@@ -4,6 +4,7 @@ kedge_library(api SOURCES
   alerts/alert_codes.c alerts/alerts.c alerts/clocks.c alerts/defects.c alerts/findings.c alerts/job_alerts.c
   alerts/level_alerts.c alerts/no_quorum.c
   alerts/outdated.c alerts/placement_alerts.c alerts/routine.c alerts/silences.c alerts/space.c alerts/trouble_list.c alerts/troubles.c
+  alerts/troubles_view.c
   apply/apply.c apply/apply_container.c apply/apply_encrypted.c apply/apply_files.c apply/apply_guest.c
   apply/apply_image.c apply/apply_leftovers.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c
   apply/apply_primary.c apply/apply_project.c apply/apply_read.c apply/apply_request.c apply/apply_result.c apply/apply_spec.c

@@ -109,15 +109,3 @@ void kind_load_secret(struct api *api, const char *kind, const char *name, const
 	unpack_free(&u);
 	buf_free(&stored);
 }
-
-void kind_pack_view(struct api *api, bool (*view)(struct api *api, struct pack *p, const char *name), const char *key,
-		    const char *name, struct pack *p)
-{
-	struct buf packed = {0};
-	struct unpack u;
-
-	CHECK(view(api, &(struct pack){.out = &packed}, name));
-	pack_copy(p, unpack_key(kind_open(&u, &packed), key));
-	unpack_free(&u);
-	buf_free(&packed);
-}

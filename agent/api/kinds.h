@@ -114,10 +114,6 @@ bool kind_load(struct api *api, const struct kind_ops *ops, const char *name, vo
 /* The value of a write-only field; empty if there is none or it does not fit. */
 void kind_load_secret(struct api *api, const char *kind, const char *name, const char *field, char *ret, size_t size);
 
-/* Pack the value of @key in the map that @view produces for an existing object. */
-void kind_pack_view(struct api *api, bool (*view)(struct api *api, struct pack *p, const char *name), const char *key,
-		    const char *name, struct pack *p);
-
 /* Open a stored value, which may be empty; then the result is NULL. unpack_free() @u afterwards. */
 const struct msgpack_object *kind_open(struct unpack *u, const struct buf *stored);
 

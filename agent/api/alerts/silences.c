@@ -184,39 +184,26 @@ bool silence_is_shown(struct api *api, const struct silence *s, char ret_project
 	return scope_shows_alert(api, api->caller, alert_code_of_key(s->key), s->object, ret_project);
 }
 
-void silence_pack(const struct silence *s, struct pack *p)
-{
-	char until[32];
+#define S struct silence
+static const struct result_key silence_keys[] = {
+	{"code", RESULT_STRING, FROM(code)},
+	{"object", RESULT_STRING, FROM(object)},
+	{"until", RESULT_TIME, FROM(until)},
+	{"by", RESULT_STRING, FROM(by)},
+	{"reason", RESULT_STRING, FROM(reason)},
+	{"node", RESULT_STRING | OR_ABSENT, FROM(node),
+	 .help = "if it follows from the silence of that node or device"},
+	{"window", RESULT_STRING | OR_ABSENT, FROM(window), .help = "if it follows from a maintenance window"},
+	{0},
+};
+#undef S
+const struct result silence_result = {"Silence", silence_keys};
 
-	clock_format(s->until, until, sizeof until);
-	pack_map(p);
-	pack_kv_str(p, "code", s->code);
-	pack_kv_str(p, "object", s->object);
-	pack_kv_str(p, "until", until);
-	pack_kv_str(p, "by", s->by);
-	pack_kv_str(p, "reason", s->reason);
-	if (s->node[0])
-		pack_kv_str(p, "node", s->node);
-	if (s->window[0])
-		pack_kv_str(p, "window", s->window);
-	pack_end(p);
-}
-
-void silences_pack(struct api *api, const struct silences *all, struct pack *p)
+void silences_put(struct api *api, const struct silences *all, struct result_out *out)
 {
 	char project[NAME_BYTES_MAX];
-	size_t n = 0;
 
-	for (size_t i = 0; i < all->n; i++) {
-		if (all->v[i].until <= all->now || all->v[i].node[0] || all->v[i].window[0] ||
-		    !silence_is_shown(api, &all->v[i], project))
-			continue;
-		if (n++ == 0) {
-			pack_key(p, "silences");
-			pack_array(p);
-		}
-		silence_pack(&all->v[i], p);
-	}
-	if (n > 0)
-		pack_end(p);
+	for (const struct silence *s = all->v; s && s < all->v + all->n; s++)
+		if (s->until > all->now && !s->node[0] && !s->window[0] && silence_is_shown(api, s, project))
+			result_put_row(out, s);
 }

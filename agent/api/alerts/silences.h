@@ -5,6 +5,7 @@
 
 #include "agent/api/alerts/troubles.h"
 #include "store/history/silences.h"
+#include "proto/result.h"
 
 /* Is @alert a warning that the absence of @node explains, such as a degraded volume? */
 bool alert_follows_from(struct api *api, const struct store_alert *alert, node_id_t node);
@@ -29,9 +30,10 @@ uint32_t silence_severity(const struct trouble *t, const struct store_alert *kno
 /* Does the caller see it? @ret_project is that of its alert, or "". */
 bool silence_is_shown(struct api *api, const struct silence *s, char ret_project[NAME_BYTES_MAX]);
 
-void silence_pack(const struct silence *s, struct pack *p);
+/* The row is a struct silence. */
+extern const struct result silence_result;
 
-/* "silences": those in effect, inside a map, unless there are none. */
-void silences_pack(struct api *api, const struct silences *all, struct pack *p);
+/* Put the stored silences that are in effect. */
+void silences_put(struct api *api, const struct silences *all, struct result_out *out);
 
 #endif

@@ -491,40 +491,7 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 
 /* ---- shown ---- */
 
-static void pack_alert(struct pack *p, const struct trouble *t, const struct store_alert *known, size_t n,
-		       const struct silences *silences, const struct store_alert *cause)
-{
-	const struct silence *silence = store_silence_of(silences, t->key, silence_severity(t, known, n));
-	char since[32] = "";
-
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(known[i].key, t->key) == 0)
-			clock_format(known[i].since, since, sizeof since);
-	pack_map(p);
-	pack_kv_str(p, "code", t->code->code);
-	pack_kv_str(p, "severity", t->severity == ALERT_CRITICAL ? "critical" : "warning");
-	pack_kv_str(p, "object", t->object);
-	pack_kv_str(p, "text", t->text);
-	pack_kv_str(p, "since", since[0] ? since : NULL);
-	pack_kv_str(p, "remedy", t->remedy[0] ? t->remedy : NULL);
-	if (cause) {
-		pack_key(p, "caused_by");
-		pack_map(p);
-		pack_kv_str(p, "code", alert_code_of_key(cause->key)->code);
-		pack_kv_str(p, "object", cause->object);
-		pack_end(p);
-	}
-	if (cause && strcmp(t->object, cause->object) == 0 && !t->object_kind)
-		pack_kv_str(p, "symptom_of", alert_code_of_key(cause->key)->code);
-	if (silence) {
-		pack_key(p, "silence");
-		silence_pack(silence, p);
-	}
-	pack_end(p);
-}
-
-/* Returns the @n troubles in @v as they would be recorded. The caller free()s the result. */
-static struct store_alert *as_recorded(const struct trouble *v, size_t n)
+struct store_alert *troubles_as_recorded(const struct trouble *v, size_t n)
 {
 	struct store_alert *alerts = xcalloc(n + 1, sizeof *alerts);
 
@@ -534,50 +501,4 @@ static struct store_alert *as_recorded(const struct trouble *v, size_t n)
 		alerts[i].severity = v[i].severity;
 	}
 	return alerts;
-}
-
-/* Only the leader knows what may fail. */
-static void pack_tolerance(struct api *api, struct pack *p)
-{
-	char text[NODE_TOLERANCE_BYTES];
-	bool is_known = node_leads(api->node) && !store_awaits_level(api->store) && !scope_is_member(api->caller);
-	enum promise_answer answer = is_known ? promise_of_cluster(api, text) : PROMISE_UNVERIFIED;
-
-	if (is_known)
-		pack_kv_bool(p, "survives_node_failure", answer != PROMISE_NO);
-	pack_kv_str(p, "failover", is_known ? promise_answer_name(answer) : NULL);
-	pack_kv_str(p, "may_fail", is_known ? text : NULL);
-}
-
-void troubles_pack(struct api *api, struct pack *p, bool quorum)
-{
-	struct store_alert *known = xcalloc(ALERTS_MAX, sizeof *known);
-	bool has_tables = !store_awaits_level(api->store);
-	size_t n_known = has_tables ? store_alerts(api->store, known, ALERTS_MAX) : 0;
-	struct silences silences = has_tables ? silences_in_effect(api, known, n_known) : (struct silences){0};
-	struct store_alert *shown;
-	struct trouble *v;
-	size_t found = troubles_find(api, quorum, &v), n = 0;
-
-	for (size_t i = 0; i < found; i++)
-		if (scope_shows_alert(api, api->caller, v[i].code, v[i].object, v[i].project))
-			v[n++] = v[i];
-	shown = as_recorded(v, n);
-	pack_key(p, "problems");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		pack_str(p, v[i].text);
-	pack_end(p);
-	pack_key(p, "alerts");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		pack_alert(p, &v[i], known, n_known, &silences,
-			   has_tables ? alert_find_cause(api, &shown[i], shown, n) : NULL);
-	pack_end(p);
-	silences_pack(api, &silences, p);
-	pack_tolerance(api, p);
-	free(shown);
-	free(silences.v);
-	free(known);
-	free(v);
 }

@@ -51,7 +51,11 @@ void troubles_refresh(struct api *api, struct store_alert *alerts, size_t n);
 /* In a fixed order; the caller free()s @ret. */
 size_t troubles_find(struct api *api, bool quorum, struct trouble **ret);
 
-/* "problems": [text], "alerts": [{...}], and what may fail, inside a map. */
+/* Returns the @n troubles in @v as they would be recorded. The caller free()s the result. */
+struct store_alert *troubles_as_recorded(const struct trouble *v, size_t n);
+
+/* troubles_view.c: pack the keys of troubles_result, which are the alerts and what may fail, into an open map. */
+extern const struct result troubles_result;
 void troubles_pack(struct api *api, struct pack *p, bool quorum);
 
 #endif

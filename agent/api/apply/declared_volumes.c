@@ -3,6 +3,7 @@
 #include "agent/api/apply/declared_volumes.h"
 
 #include "agent/api/objects/effects.h"
+#include "agent/api/objects/views.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -58,8 +59,10 @@ void declared_warn_of_update(struct api *api, const char *vm, const struct vm_co
 			   paths);
 }
 
-void declared_pack(struct api *api, const struct store_vm *vm, struct pack *p)
+void declared_put_unmounted(const void *row, struct result_out *out)
 {
+	struct api *api = ((const struct shown_vm *)row)->api;
+	const struct store_vm *vm = ((const struct shown_vm *)row)->vm;
 	struct command_image_declaration declaration;
 	char paths[DECLARED_VOLUMES_BYTES];
 	struct vm_spec *spec;
@@ -71,6 +74,6 @@ void declared_pack(struct api *api, const struct store_vm *vm, struct pack *p)
 	if (!spec->container.volume_size &&
 	    declared_by_root(api->store, vm->spec.name, &spec->container, &declaration) &&
 	    container_unmounted(&spec->container, declaration.volumes, paths, sizeof paths))
-		pack_kv_str(p, "unmounted_volumes", paths);
+		result_put_text(out, paths);
 	free(spec);
 }

@@ -16,7 +16,7 @@ void declared_warn(struct api *api, const struct resource_key *key, const char *
 		   struct buf *effects);
 /* Name the data that the container @old loses with its root disk. */
 void declared_warn_of_update(struct api *api, const char *vm, const struct vm_container *old, struct buf *effects);
-/* Into an open map: unmounted_volumes, if there are any. */
-void declared_pack(struct api *api, const struct store_vm *vm, struct pack *p);
+/* Put the unmounted volumes of the struct shown_vm @row, if there are any. */
+void declared_put_unmounted(const void *row, struct result_out *out);
 
 #endif

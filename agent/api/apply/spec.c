@@ -38,39 +38,68 @@ int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_
 	return rc;
 }
 
-static void show(struct api *api, const struct kind *k, const char *name, const char *machine, struct pack *p)
+struct noted {
+	const struct kind *kind;
+	struct buf packed;
+	struct unpack fields;
+	const char *machine;
+};
+
+static void open_note(struct api *api, const struct kind *k, const char *name, struct noted *ret)
+{
+	struct buf hidden = {0};
+
+	*ret = (struct noted){.kind = k};
+	if (store_spec(api->store, kind_name(k), name, &ret->packed))
+		(void)store_unpack(&ret->fields, &ret->packed);
+	if (!unpack_key(ret->fields.root, "container") || scope_shows_variables(api, api->caller, k->name, name))
+		return;
+	variables_pack_hidden(ret->fields.root, &(struct pack){.out = &hidden});
+	unpack_free(&ret->fields);
+	buf_free(&ret->packed);
+	ret->packed = hidden;
+	CHECK(unpack_open(&ret->fields, hidden.data, hidden.len) == 0);
+}
+
+static void put_noted(const void *row, struct result_out *out)
+{
+	const struct noted *n = row;
+
+	note_show(n->kind, n->fields.root, result_put_value(out));
+}
+
+void spec_put(struct api *api, const struct kind *k, const char *name, struct result_out *out)
+{
+	struct noted n;
+
+	open_note(api, k, name, &n);
+	put_noted(&n, out);
+	unpack_free(&n.fields);
+	buf_free(&n.packed);
+}
+
+#define S struct noted
+static const struct result_key spec_vm_keys[] = {
+	{"machine", RESULT_STRING, FROM(machine), .help = "QEMU's machine type"},
+	{"", RESULT_KEYS, .put = put_noted, .kind = "vm"},
+	{0},
+};
+#undef S
+const struct result spec_vm_result = {"VmFields", spec_vm_keys};
+
+void spec_put_vm(struct api *api, const struct store_vm *vm, struct result_out *out)
 {
 	char devices[NAME_BYTES_MAX] = "";
 	uint64_t hardware = 0;
-	struct unpack u = {0};
-	struct buf note = {0}, hidden = {0};
+	struct noted n;
 
-	if (store_spec(api->store, kind_name(k), name, &note))
-		(void)store_unpack(&u, &note);
-	if (unpack_key(u.root, "container") && !scope_shows_variables(api, api->caller, k->name, name)) {
-		variables_pack_hidden(u.root, &(struct pack){.out = &hidden});
-		unpack_free(&u);
-		CHECK(unpack_open(&u, hidden.data, hidden.len) == 0);
-	}
-	if (machine) {
-		(void)unpack_u64(unpack_key(u.root, "hardware"), &hardware);
-		(void)unpack_str(unpack_key(u.root, "devices"), devices, sizeof devices);
-		pack_kv_str(p, "machine", vm_machine(hardware, devices, machine));
-	}
-	note_show(k, u.root, p);
-	unpack_free(&u);
-	buf_free(&hidden);
-	buf_free(&note);
-}
-
-void spec_show(struct api *api, const struct kind *k, const char *name, struct pack *p)
-{
-	show(api, k, name, NULL, p);
-}
-
-void spec_show_vm(struct api *api, const struct store_vm *vm, struct pack *p)
-{
-	show(api, &vm_kind, vm->spec.name, vm->spec.machine, p);
+	open_note(api, &vm_kind, vm->spec.name, &n);
+	(void)unpack_u64(unpack_key(n.fields.root, "hardware"), &hardware);
+	(void)unpack_str(unpack_key(n.fields.root, "devices"), devices, sizeof devices);
+	n.machine = vm_machine(hardware, devices, vm->spec.machine);
+	result_put_row(out, &n);
+	unpack_free(&n.fields);
+	buf_free(&n.packed);
 }
 
 /* What the table `specs` has, or will have when @doc is applied; NULL: no document. */

@@ -4,6 +4,7 @@
 #define KEDGE_API_SPEC_H
 
 #include "agent/api/api.h"
+#include "proto/result.h"
 
 struct kind;
 struct listing;
@@ -16,10 +17,11 @@ struct msgpack_object;
 int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_object *doc, struct buf *ret,
 	      struct mistake *m);
 
-/* [loop] Into a map that has begun, pack what the table `specs` has of the @k called @name. */
-void spec_show(struct api *api, const struct kind *k, const char *name, struct pack *p);
-/* [loop] Also packs `machine`. */
-void spec_show_vm(struct api *api, const struct store_vm *vm, struct pack *p);
+/* [loop] For RESULT_KEYS: put what the table `specs` has of the @k called @name. */
+void spec_put(struct api *api, const struct kind *k, const char *name, struct result_out *out);
+/* [loop] The same with `machine`, as the row of spec_vm_result. */
+extern const struct result spec_vm_result;
+void spec_put_vm(struct api *api, const struct store_vm *vm, struct result_out *out);
 
 /* [loop] Append what @doc changes of an existing VM to @ret_fields, for struct reported_change. @v is what was read of
  * @doc. True: the VM runs, and some of that takes effect only at its next start. */

@@ -35,14 +35,12 @@ static enum departure describe(struct api *api, const struct store_node *node, c
 	return f.state;
 }
 
-void departure_pack(struct api *api, const struct store_node *node, struct pack *p)
+const char *departure_explain(struct api *api, const struct store_node *node, char ret_reason[ANSWER_BYTES_MAX])
 {
 	static const char *const names[] = {
 		[DEPARTURE_SAFE] = "safe", [DEPARTURE_PENDING] = "pending", [DEPARTURE_BLOCKED] = "blocked"};
-	char text[ANSWER_BYTES_MAX];
 
-	pack_kv_str(p, "departure", names[describe(api, node, text)]);
-	pack_kv_str(p, "departure_reason", text[0] ? text : NULL);
+	return names[describe(api, node, ret_reason)];
 }
 
 bool departure_is_needed(struct api *api, const struct store_node *node)

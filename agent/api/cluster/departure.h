@@ -5,8 +5,8 @@
 
 #include "agent/api/api.h"
 
-/* Add `departure` and `departure_reason` to an open map. */
-void departure_pack(struct api *api, const struct store_node *node, struct pack *p);
+/* Returns "safe", "pending" or "blocked". @ret_reason continues "node NAME", and is empty if it is safe. */
+const char *departure_explain(struct api *api, const struct store_node *node, char ret_reason[ANSWER_BYTES_MAX]);
 
 /* Would another node lose the quorum if @node were powered off now? False on a node that is not the leader. */
 bool departure_is_needed(struct api *api, const struct store_node *node);

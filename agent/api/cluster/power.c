@@ -6,6 +6,7 @@
 #include "agent/api/vms/migration.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/power/power.h"
+#include "agent/api/objects/views.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -73,33 +74,87 @@ struct power *site_open_power(struct api *api)
 
 /* ---- shown ---- */
 
-static void pack_names(struct api *api, const char *key, uint64_t nodes, struct pack *p)
-{
-	struct store_node row;
+/* The row of every result of this file. */
+struct power_row {
+	struct api *api;
+	uint64_t id, nodes;
+	const struct store_power *record;
+	const struct power_problems *problems;
+	const char *operation, *state, *node, *text;
+	bool is_active, is_cancelled;
+};
 
-	pack_key(p, key);
-	pack_array(p);
+static void put_nodes(const void *row, struct result_out *out)
+{
+	const struct power_row *r = row;
+	struct store_node room;
+
 	for (node_id_t i = 1; i <= NODES_MAX; i++)
-		if ((nodes & power_node_bit(i)) && store_node(api->store, i, &row))
-			pack_str(p, row.name);
-	pack_end(p);
+		if (r->nodes & power_node_bit(i))
+			result_put_text(out, view_node_name(r->api, i, &room));
 }
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
+static void put_id(const void *row, struct result_out *out)
 {
-	char text[32];
-
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, text);
-}
-
-static void pack_id(struct pack *p, uint64_t id)
-{
+	const struct power_row *r = row;
 	char text[24];
 
-	(void)snprintf(text, sizeof text, "%016llx", (unsigned long long)id);
-	pack_kv_str(p, "id", text);
+	(void)snprintf(text, sizeof text, "%016llx", (unsigned long long)r->id);
+	result_put_text(out, text);
 }
+
+static void put_warnings(const void *row, struct result_out *out)
+{
+	const struct power_row *r = row;
+
+	for (size_t i = 0; i < r->problems->n && i < POWER_PROBLEMS_MAX; i++)
+		result_put_text(out, r->problems->texts[i]);
+	if (r->problems->n > POWER_PROBLEMS_MAX)
+		result_put_text(out, "there are more problems than these");
+}
+
+#define S struct power_row
+static const struct result_key operation_keys[] = {
+	{"id", RESULT_STRING, .put = put_id},
+	{"operation", RESULT_STRING, FROM(operation), .values = "shutdown|reboot"},
+	{"active", RESULT_BOOLEAN, FROM(is_active)},
+	{"state", RESULT_STRING, FROM(state),
+	 .values = "stopping|stopped|powering-off|checking|draining|installing|rebooting|syncing|confirming|done|"
+		   "failed|cancelled"},
+	{"node", RESULT_STRING | OR_NULL, FROM(node)},
+	{"pending", RESULT_STRING | AS_LIST, .put = put_nodes, .help = "nodes"},
+	{"is_update", RESULT_BOOLEAN, VIA(record, is_update)},
+	{"stays_off", RESULT_BOOLEAN, VIA(record, stays_off)},
+	{"keep_on", RESULT_BOOLEAN, VIA(record, keep_on)},
+	{"text", RESULT_STRING, FROM(text)},
+	{"since", RESULT_TIME, VIA(record, began)},
+	{"deadline", RESULT_TIME, VIA(record, due)},
+	{0},
+};
+#undef S
+static const struct result operation_result = {"PowerOperation", operation_keys};
+
+static const struct result_key site_shutdown_keys[] = {
+	{"id", RESULT_STRING, .put = put_id},
+	{"manual", RESULT_STRING | AS_LIST, .put = put_nodes, .help = "nodes that cannot power themselves off"},
+	{0},
+};
+const struct result site_shutdown_result = {"SiteShutdown", site_shutdown_keys};
+
+static const struct result_key reboot_keys[] = {
+	{"id", RESULT_STRING, .put = put_id},
+	{"warnings", RESULT_STRING | AS_LIST, .put = put_warnings, .help = "what `force` has overridden"},
+	{0},
+};
+const struct result reboot_result = {"RebootStarted", reboot_keys};
+
+#define S struct power_row
+static const struct result_key power_cancelled_keys[] = {
+	{"cancelled", RESULT_BOOLEAN, FROM(is_cancelled), .help = "false if there was no such operation"},
+	{0},
+};
+#undef S
+const struct result power_cancelled_result = {"PowerCancelled", power_cancelled_keys};
 
 struct description {
 	const struct store_power *record;
@@ -113,45 +168,44 @@ static void describe_cb(void *core, void *arg)
 	power_describe(((struct api *)core)->power, d->record, d->text);
 }
 
-void site_pack_power(struct api *api, struct pack *p)
+static void put_operation(const void *row, struct result_out *out)
 {
 	static const char *const states[POWER_STATES] = {
 		[POWER_DONE] = "done",         [POWER_FAILED] = "failed",         [POWER_CANCELLED] = "cancelled",
 		[POWER_STOPPING] = "stopping", [POWER_STOPPED] = "stopped",       [POWER_OFF] = "powering-off",
 		[POWER_CHECKING] = "checking", [POWER_DRAINING] = "draining",     [POWER_REBOOTING] = "rebooting",
 		[POWER_SYNCING] = "syncing",   [POWER_INSTALLING] = "installing", [POWER_CONFIRMING] = "confirming"};
+	struct api *api = (struct api *)row;
 	char text[EVENT_BYTES_MAX];
 	struct store_power r;
-	struct store_node node;
+	struct store_node room;
 
 	store_power(api->store, &r);
-	pack_key(p, "power");
-	if (r.state == POWER_NONE) {
-		pack_nil(p);
+	if (r.state == POWER_NONE)
 		return;
-	}
 	api_call_core(api, describe_cb, &(struct description){&r, text});
-	pack_map(p);
-	pack_id(p, r.id);
-	pack_kv_str(p, "operation", r.is_reboot ? "reboot" : "shutdown");
-	pack_kv_bool(p, "active", store_power_is_active(&r));
-	pack_kv_str(p, "state", states[r.stays_off && r.state == POWER_REBOOTING ? POWER_OFF : r.state]);
-	pack_kv_str(p, "node", r.node && store_node(api->store, r.node, &node) ? node.name : NULL);
-	pack_names(api, "pending", r.pending, p);
-	pack_kv_bool(p, "is_update", r.is_update);
-	pack_kv_bool(p, "stays_off", r.stays_off);
-	pack_kv_bool(p, "keep_on", r.keep_on);
-	pack_kv_str(p, "text", text);
-	pack_time(p, "since", r.began);
-	pack_time(p, "deadline", r.due);
-	pack_end(p);
+	result_put_row(out, &(struct power_row){
+				    .api = api,
+				    .id = r.id,
+				    .nodes = r.pending,
+				    .record = &r,
+				    .operation = r.is_reboot ? "reboot" : "shutdown",
+				    .state = states[r.stays_off && r.state == POWER_REBOOTING ? POWER_OFF : r.state],
+				    .node = view_node_name(api, r.node, &room),
+				    .text = text,
+				    .is_active = store_power_is_active(&r)});
 }
+
+static const struct result_key site_power_keys[] = {
+	{"power", RESULT_OBJECT | OR_NULL, .put = put_operation, .of = &operation_result,
+	 .help = "the current or last shutdown, reboot or update"},
+	{0},
+};
+const struct result site_power_result = {"SitePower", site_power_keys};
 
 int method_site_show(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	pack_map(out);
-	site_pack_power(api, out);
-	pack_end(out);
+	result_pack(out, &site_power_result, api);
 	return 0;
 }
 
@@ -209,7 +263,6 @@ static void set_event(struct api *api, const char *what, struct power_change *ne
 int method_site_shutdown(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	bool keep_on = get_flag(params, "keep_on");
-	struct pack out = {.out = &c->result};
 	struct power_change next = {0};
 	usec_t duration = 0;
 	int rc = get_duration(params, SHUTDOWN_SEC_USUAL, &duration, e);
@@ -227,20 +280,17 @@ int method_site_shutdown(struct api *api, const struct msgpack_object *params, s
 		set_event(api, keep_on ? "site shutdown without power-off" : "site shutdown", &next);
 		add_change(&next, c);
 	}
-	pack_map(&out);
-	pack_id(&out, next.record.id);
-	pack_names(api, "manual", next.record.keep_on ? 0 : power_manual_nodes(api->power), &out);
-	pack_end(&out);
+	result_encode(&site_shutdown_result,
+		      &(struct power_row){.api = api,
+					  .id = next.record.id,
+					  .nodes = next.record.keep_on ? 0 : power_manual_nodes(api->power)},
+		      &c->result);
 	return 0;
 }
 
 static void pack_cancelled(bool cancelled, struct change *c)
 {
-	struct pack out = {.out = &c->result};
-
-	pack_map(&out);
-	pack_kv_bool(&out, "cancelled", cancelled);
-	pack_end(&out);
+	result_encode(&power_cancelled_result, &(struct power_row){.is_cancelled = cancelled}, &c->result);
 }
 
 int method_site_resume(struct api *api, const struct msgpack_object *, struct change *c, struct err *)
@@ -296,18 +346,7 @@ static int refuse_reboot(const struct power_problems *problems, struct err *e)
 
 static void pack_reboot(uint64_t id, const struct power_problems *problems, struct change *c)
 {
-	struct pack out = {.out = &c->result};
-
-	pack_map(&out);
-	pack_id(&out, id);
-	pack_key(&out, "warnings");
-	pack_array(&out);
-	for (size_t i = 0; i < problems->n && i < POWER_PROBLEMS_MAX; i++)
-		pack_str(&out, problems->texts[i]);
-	if (problems->n > POWER_PROBLEMS_MAX)
-		pack_str(&out, "there are more problems than these");
-	pack_end(&out);
-	pack_end(&out);
+	result_encode(&reboot_result, &(struct power_row){.id = id, .problems = problems}, &c->result);
 }
 
 static int reboot(struct api *api, const struct msgpack_object *params, uint64_t nodes, bool stays_off,

@@ -25,11 +25,6 @@ static void add_deletion(const char *name, struct change *c)
 	change_add(c, &command_vm_delete_type, &body);
 }
 
-static void pack_status(struct api *api, const char *name, struct pack *p)
-{
-	kind_pack_view(api, view_vm, "vm", name, p);
-}
-
 static void add_effects(struct api *api, const char *name, struct buf *effects)
 {
 	const struct store_vm *vm = node_find_vm(api->node, name);
@@ -129,7 +124,8 @@ const struct kind_ops vm_ops = {
 		   .use = NET_ROLE_OPERATOR,
 		   .grants = ACCESS_OWNED},
 	.is_planned_last = true,
-	.status = pack_status,
+	.status = view_vm_status,
+	.status_result = &vm_status_result,
 	.live = add_live,
 	.redact = redact,
 	.readiness = judge,

@@ -19,11 +19,6 @@ static void add_deletion(const char *name, struct change *c)
 	change_add(c, &command_volume_delete_type, &body);
 }
 
-static void pack_status(struct api *api, const char *name, struct pack *p)
-{
-	kind_pack_view(api, view_volume, "volume", name, p);
-}
-
 static void add_effects(struct api *api, const char *name, struct buf *effects)
 {
 	struct store_volume v;
@@ -64,7 +59,8 @@ const struct kind_ops volume_ops = {
 		   .use = NET_ROLE_OPERATOR,
 		   .grants = ACCESS_OWNED},
 	.is_planned_last = true,
-	.status = pack_status,
+	.status = view_volume_status,
+	.status_result = &volume_status_result,
 	.readiness = judge,
 	.deletion_effects = add_effects,
 	.plan = apply_volume_document,

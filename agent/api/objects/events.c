@@ -111,69 +111,67 @@ static int find_object(struct api *api, struct store_event_filter *f, struct err
 		       f->kind, f->name, f->kind);
 }
 
-static void pack_time(const char *key, usec_t wall, struct pack *p)
-{
-	char text[32];
+#define S struct store_event
+static const struct result_key event_keys[] = {
+	{"id", RESULT_INTEGER, FROM(id)},
+	{"time", RESULT_TIME, FROM(wall)},
+	{"kind", RESULT_STRING, FROM(kind)},
+	{"object", RESULT_STRING, FROM(object)},
+	{"text", RESULT_STRING, FROM(text)},
+	{"actor", RESULT_STRING | OR_NULL, FROM(actor)},
+	{"project", RESULT_STRING | OR_NULL, FROM(project)},
+	{"uid", RESULT_INTEGER | OR_NULL, FROM(uid)},
+	{0},
+};
+#undef S
+static const struct result event_result = {"Event", event_keys};
 
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
+static void put_is_past(const void *row, struct result_out *out)
+{
+	const struct store_event_filter *f = row;
+
+	result_put_bool(out, f->until && f->until <= clock_cluster());
 }
 
-static void pack_uid(uint64_t uid, struct pack *p)
-{
-	if (uid)
-		pack_kv_u64(p, "uid", uid);
-	else
-		pack_kv_str(p, "uid", NULL);
-}
+#define S struct store_event_filter
+static const struct result_key selection_keys[] = {
+	{"kind", RESULT_STRING | OR_NULL, FROM(kind)},
+	{"name", RESULT_STRING | OR_NULL, FROM(name)},
+	{"uid", RESULT_INTEGER | OR_NULL, FROM(uid)},
+	{"before", RESULT_INTEGER | OR_ABSENT, FROM(before)},
+	{"since", RESULT_TIME | OR_NULL, FROM(since)},
+	{"until", RESULT_TIME | OR_NULL, FROM(until)},
+	{"is_past", RESULT_BOOLEAN, .put = put_is_past, .help = "`until` has passed"},
+	{0},
+};
+#undef S
+static const struct result selection_result = {"EventSelection", selection_keys};
 
-static void pack_event(const struct store_event *event, struct pack *p)
-{
-	char time[32];
+struct events_row {
+	struct store_event *events;
+	size_t n;
+	const struct store_event_filter *selection;
+};
 
-	clock_format(event->wall, time, sizeof time);
-	pack_map(p);
-	pack_kv_u64(p, "id", event->id);
-	pack_kv_str(p, "time", time);
-	pack_kv_str(p, "kind", event->kind);
-	pack_kv_str(p, "object", event->object);
-	pack_kv_str(p, "text", event->text);
-	pack_kv_str(p, "actor", event->actor[0] ? event->actor : NULL);
-	pack_kv_str(p, "project", event->project[0] ? event->project : NULL);
-	pack_uid(event->uid, p);
-	pack_end(p);
-}
-
-static void pack_selection(const struct store_event_filter *f, struct pack *p)
-{
-	pack_key(p, "selection");
-	pack_map(p);
-	pack_kv_str(p, "kind", f->kind[0] ? f->kind : NULL);
-	pack_kv_str(p, "name", f->name[0] ? f->name : NULL);
-	pack_uid(f->uid, p);
-	if (f->before)
-		pack_kv_u64(p, "before", f->before);
-	pack_time("since", f->since, p);
-	pack_time("until", f->until, p);
-	pack_kv_bool(p, "is_past", f->until && f->until <= clock_cluster());
-	pack_end(p);
-}
+#define S struct events_row
+static const struct result_key events_keys[] = {
+	{"events", RESULT_OBJECT | AS_LIST, EACH_BEHIND(events, n), .of = &event_result,
+	 .help = "without `after`, the newest ones"},
+	{"selection", RESULT_OBJECT | OR_ABSENT, BEHIND(selection), .of = &selection_result,
+	 .help = "if the request selects events"},
+	{0},
+};
+#undef S
+const struct result events_result = {"Events", events_keys};
 
 static void pack_result(struct api *api, const struct store_event_filter *f, size_t limit, struct pack *p)
 {
-	struct store_event *events = xcalloc(limit + 1, sizeof *events);
-	size_t n = store_events_select(api->store, f, events, limit);
+	struct events_row row = {.events = xcalloc(limit + 1, sizeof *row.events),
+				 .selection = f->kind[0] || f->since || f->until || f->before ? f : nullptr};
 
-	pack_map(p);
-	pack_key(p, "events");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		pack_event(&events[i], p);
-	pack_end(p);
-	if (f->kind[0] || f->since || f->until || f->before)
-		pack_selection(f, p);
-	pack_end(p);
-	free(events);
+	row.n = store_events_select(api->store, f, row.events, limit);
+	result_pack(p, &events_result, &row);
+	free(row.events);
 }
 
 int method_events(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)

@@ -5,6 +5,8 @@
 
 #include "agent/api/requests/methods.h"
 
+extern const struct result events_result;
+
 /* [loop] PROTO_E_NOT_FOUND: neither the state nor the log has the object, as far as the caller may see them. */
 int method_events(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 

@@ -3,6 +3,7 @@
 #include "agent/api/objects/observations.h"
 
 #include "store/history/interruptions.h"
+#include "agent/api/objects/views.h"
 
 /* A request may have waited for a leader, and the sender's clock may be wrong. */
 static usec_t time_of_sending(struct api *api, const struct msgpack_object *params)
@@ -86,25 +87,46 @@ struct guest_verdict observations_judge(struct api *api, const struct store_vm *
 	return guest_state_during(&guest, &open, boot_time_of(api, vm), clock_cluster());
 }
 
-void observations_pack(struct api *api, const struct store_vm *vm, struct pack *p)
+struct boot_row {
+	usec_t booted, time;
+	const char *cause, *text;
+	bool is_planned;
+};
+
+#define S struct boot_row
+static const struct result_key restart_keys[] = {
+	{"time", RESULT_TIME, FROM(time)},
+	{"cause", RESULT_STRING, FROM(cause)},
+	{"text", RESULT_STRING, FROM(text)},
+	{"planned", RESULT_BOOLEAN, FROM(is_planned)},
+	{0},
+};
+#undef S
+static const struct result restart_result = {"Restart", restart_keys};
+
+#define S struct boot_row
+static const struct result_key guest_boot_keys[] = {
+	{"booted", RESULT_TIME | OR_NULL, FROM(booted), .help = "when the running guest booted; not in lists"},
+	{"last_restart", RESULT_OBJECT, KNOWN(time), .of = &restart_result, .help = "not in lists"},
+	{0},
+};
+#undef S
+const struct result guest_boot_result = {"GuestBoot", guest_boot_keys};
+
+void observations_put_boot(const void *row, struct result_out *out)
 {
+	const struct shown_vm *s = row;
 	struct guest_record guest = {0};
 	struct interruption open = {0};
-	char time[32];
+	struct boot_row r = {0};
 
-	(void)store_guest(api->store, vm->spec.uuid, &guest);
-	(void)store_interruption(api->store, guest.open, &open);
-	clock_format(guest.booted, time, sizeof time);
-	pack_kv_str(p, "booted", guest.booted && vm->owner && (!open.id || open.booted) ? time : NULL);
-	pack_key(p, "last_restart");
-	if (!guest.booted || !guest.boot_cause) {
-		pack_nil(p);
-		return;
-	}
-	pack_map(p);
-	pack_kv_str(p, "time", time);
-	pack_kv_str(p, "cause", cause_code(guest.boot_cause));
-	pack_kv_str(p, "text", cause_text(guest.boot_cause));
-	pack_kv_bool(p, "planned", cause_is_planned(guest.boot_cause));
-	pack_end(p);
+	(void)store_guest(s->api->store, s->vm->spec.uuid, &guest);
+	(void)store_interruption(s->api->store, guest.open, &open);
+	if (guest.booted && guest.boot_cause)
+		r = (struct boot_row){.time = guest.booted,
+				      .cause = cause_code(guest.boot_cause),
+				      .text = cause_text(guest.boot_cause),
+				      .is_planned = cause_is_planned(guest.boot_cause)};
+	r.booted = s->vm->owner && (!open.id || open.booted) ? guest.booted : 0;
+	result_put_row(out, &r);
 }

@@ -8,8 +8,9 @@
 
 int method_vm_observed(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
-/* The keys "booted" and "last_restart", inside a map. */
-void observations_pack(struct api *api, const struct store_vm *vm, struct pack *p);
+/* Put the row of guest_boot_result for the struct shown_vm @row. */
+extern const struct result guest_boot_result;
+void observations_put_boot(const void *row, struct result_out *out);
 
 /* From the store alone, so every node gives the same answer. */
 struct guest_verdict observations_judge(struct api *api, const struct store_vm *vm);

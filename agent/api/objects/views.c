@@ -27,7 +27,7 @@
 
 #define PROBLEM_BYTES 400
 
-static const char *node_name(struct api *api, node_id_t node, struct store_node *room)
+const char *view_node_name(struct api *api, node_id_t node, struct store_node *room)
 {
 	return node && store_node(api->store, node, room) ? room->name : NULL;
 }
@@ -86,171 +86,228 @@ static const char *guard_of(const struct node_peer_status *s)
 	return !s->heard ? "unknown" : s->info.guard_realtime ? "realtime" : "normal";
 }
 
-static void pack_unreliable(struct api *api, struct pack *p, node_id_t node)
-{
-	const struct store_unreliable *verdict = node_unreliable(api->node, node);
-	char text[2 * REASON_BYTES_MAX];
+struct node_row {
+	struct api *api;
+	const struct store_node *node;
+	const struct node_profile_spec *profile;
+	const struct store_unreliable *unreliable;
+	struct node_view view;
+	const char *zone, *sleep, *best_cpu, *guard;
+	bool is_leader, shows_load, was_heard, has_clock;
+	uint64_t vms, memory_free, takeover_wait_ms, time;
+};
 
-	if (!verdict)
-		return;
-	(void)snprintf(text, sizeof text, "unreliable, so VMs avoid it: %s", verdict->detail);
-	pack_str(p, text);
+static void put_labels(const void *row, struct result_out *out)
+{
+	const struct node_row *r = row;
+	struct pack *p = result_put_value(out);
+
+	pack_map(p);
+	for (size_t i = 0; r->profile && i < r->profile->n_labels; i++)
+		pack_kv_str(p, r->profile->labels[i].name, r->profile->labels[i].text);
+	pack_end(p);
 }
 
-static void pack_node_problems(struct api *api, struct pack *p, const char *name, const struct node_view *v)
+static void put_faults(const struct node_row *r, struct result_out *out)
 {
+	const struct node_peer_status *s = &r->view.status;
 	char text[PROBLEM_BYTES];
 
-	if (leads(api) && !v->status.lease) {
-		(void)snprintf(text, sizeof text, "no lease for %.1f s",
-			       (double)v->status.silent / (double)USEC_PER_SEC);
-		pack_str(p, text);
+	if (leads(r->api) && !s->lease) {
+		(void)snprintf(text, sizeof text, "no lease for %.1f s", (double)s->silent / (double)USEC_PER_SEC);
+		result_put_text(out, text);
 	}
-	if (strcmp(v->role, "witness") == 0)
+	if (strcmp(r->view.role, "witness") == 0 || !s->heard)
 		return;
-	if (v->status.heard && v->status.info.draining) {
-		(void)snprintf(text, sizeof text, TROUBLE_DRAINING, name);
-		pack_str(p, text);
-	} else if (v->status.heard && !v->status.info.runs_vms) {
-		pack_str(p, "the hypervisor is not ready: cannot run VMs");
+	if (s->info.draining) {
+		(void)snprintf(text, sizeof text, TROUBLE_DRAINING, r->node->name);
+		result_put_text(out, text);
+	} else if (!s->info.runs_vms) {
+		result_put_text(out, "the hypervisor is not ready: cannot run VMs");
 	}
-	if (v->status.heard && !v->status.info.has_engine)
-		pack_str(p, "the volume engine is unresponsive: cannot serve volumes");
-	if (v->status.heard && v->status.info.engine_unsound)
-		pack_str(p, TROUBLE_UNSOUND);
-	if (v->status.heard && !v->status.info.guard_realtime)
-		pack_str(p, "the guard has no real-time priority and may freeze VMs late under heavy load");
+	if (!s->info.has_engine)
+		result_put_text(out, "the volume engine is unresponsive: cannot serve volumes");
+	if (s->info.engine_unsound)
+		result_put_text(out, TROUBLE_UNSOUND);
+	if (!s->info.guard_realtime)
+		result_put_text(out, "the guard has no real-time priority and may freeze VMs late under heavy load");
 }
 
-/* Each of the three processes of a node is upgraded by itself: it runs on until it is started anew. */
-static void pack_version(struct pack *p, const char *key, const char *version)
+static void put_problems(const void *row, struct result_out *out)
 {
-	pack_kv_str(p, key, version[0] ? version : NULL);
-}
+	const struct node_row *r = row;
+	char text[2 * REASON_BYTES_MAX];
 
-static void pack_standing(struct api *api, struct pack *p, node_id_t node)
-{
-	const struct store_unreliable *verdict = node_unreliable(api->node, node);
-
-	pack_kv_u64(p, "takeover_wait_ms", node_takeover_wait(api->node, node, NULL) / USEC_PER_MS);
-	pack_kv_str(p, "unreliable", verdict ? verdict->detail : NULL);
-}
-
-static void pack_node(struct api *api, struct pack *p, const struct store_node *node, const struct consensus_view *raft)
-{
-	struct node_view v;
-
-	view_look_at(api, node, raft, &v);
-	pack_map(p);
-	pack_kv_str(p, "name", node->name);
-	pack_kv_u64(p, "id", node->node);
-	pack_kv_str(p, "state", v.state);
-	pack_kv_str(p, "role", v.role);
-	pack_kv_str(p, "address", node->address);
-	placement_pack_profile(api, node, p);
-	pack_kv_bool(p, "leaving", node->leaving);
-	pack_kv_str(p, "sleep", store_sleep_phase_name(node->sleep));
-	pack_kv_bool(p, "leader", raft->leader == node->node);
-	if (scope_is_member(api->caller)) { /* the load is that of all projects */
-		pack_end(p);
+	if (!store_node_is_off(r->node))
+		put_faults(r, out);
+	if (!r->unreliable)
 		return;
-	}
-	pack_kv_u64(p, "vms", store_vms_on(api->store, node->node));
-	pack_kv_u64(p, "memory_bytes", v.status.info.memory_bytes);
-	pack_kv_u64(p, "memory_free_bytes", node_memory_free(api->node, node->node, v.status.info.memory_bytes));
-	pack_kv_u64(p, "memory_foreign_bytes", v.status.info.foreign_bytes);
-	pack_kv_u64(p, "cpus", v.status.info.cpus);
-	pack_kv_str(p, "accel", v.status.info.accel);
-	pack_kv_str(p, "best_cpu", v.status.info.cpu_level ? vm_cpu_name(v.status.info.cpu_level) : NULL);
-	pack_kv_str(p, "version", v.status.info.version);
-	pack_kv_str(p, "guard", store_node_is_witness(node) ? "none" : guard_of(&v.status));
-	pack_kv_bool(p, "engine", v.status.info.has_engine);
-	pack_kv_bool(p, "engine_unsound", v.status.info.engine_unsound);
-	pack_version(p, "agent_version", v.status.info.agent_version);
-	pack_version(p, "engine_version", v.status.info.engine_version);
-	pack_version(p, "guard_version", v.status.info.guard_version);
-	pack_kv_u64(p, "disk_free_bytes", v.status.info.disk_free);
-	pack_kv_u64(p, "disk_room_bytes", v.status.info.disk_room);
-	pack_kv_u64(p, "disk_promised_bytes", v.status.promised);
-	pack_kv_u64(p, "applied", v.status.info.applied);
-	pack_standing(api, p, node->node);
-	if (store_node_is_witness(node) && leads(api) && v.status.info.wall) {
-		pack_kv_u64(p, "time_us", clock_wall() + (uint64_t)v.status.ahead);
-		pack_kv_bool(p, "leased_address", v.status.info.has_leased_address);
-	}
-	pack_key(p, "silent_us");
-	if (v.status.silent == USEC_INFINITY)
-		pack_nil(p);
-	else
-		pack_u64(p, v.status.silent);
-	pack_key(p, "problems");
-	pack_array(p);
-	if (!store_node_is_off(node))
-		pack_node_problems(api, p, node->name, &v);
-	pack_unreliable(api, p, node->node);
-	pack_end(p);
-	pack_end(p);
+	(void)snprintf(text, sizeof text, "unreliable, so VMs avoid it: %s", r->unreliable->detail);
+	result_put_text(out, text);
 }
 
-static void pack_node_list(struct api *api, struct pack *p)
+#define INFO(m) FROM(view.status.info.m)
+#define S       struct node_row
+static const struct result_key node_load_keys[] = {
+	{"vms", RESULT_INTEGER, FROM(vms), .help = "this key and the following ones need a cluster-wide role"},
+	{"memory_bytes", RESULT_INTEGER, INFO(memory_bytes)},
+	{"memory_free_bytes", RESULT_INTEGER, FROM(memory_free), .help = "what the scheduler can still assign to VMs"},
+	{"memory_foreign_bytes", RESULT_INTEGER, INFO(foreign_bytes),
+	 .help = "the least that anything but guests has used in 5 minutes"},
+	{"cpus", RESULT_INTEGER, INFO(cpus)},
+	{"accel", RESULT_STRING, INFO(accel)},
+	{"best_cpu", RESULT_STRING | OR_NULL, FROM(best_cpu)},
+	{"version", RESULT_STRING, INFO(version), .help = "the hypervisor's"},
+	{"guard", RESULT_STRING, FROM(guard), .values = "realtime|normal|unknown|none"},
+	{"engine", RESULT_BOOLEAN, INFO(has_engine), .help = "the volume engine responds"},
+	{"engine_unsound", RESULT_BOOLEAN, INFO(engine_unsound)},
+	{"agent_version", RESULT_STRING | OR_NULL, INFO(agent_version)},
+	{"engine_version", RESULT_STRING | OR_NULL, INFO(engine_version)},
+	{"guard_version", RESULT_STRING | OR_NULL, INFO(guard_version)},
+	{"disk_free_bytes", RESULT_INTEGER, INFO(disk_free)},
+	{"disk_room_bytes", RESULT_INTEGER, INFO(disk_room), .help = "the capacity for volumes; 0 if unknown"},
+	{"disk_promised_bytes", RESULT_INTEGER, FROM(view.status.promised), .help = "provisioned space"},
+	{"applied", RESULT_INTEGER, INFO(applied), .help = "the index of the last applied log entry"},
+	{"takeover_wait_ms", RESULT_INTEGER, FROM(takeover_wait_ms)},
+	{"unreliable", RESULT_STRING, VIA(unreliable, detail), KNOWN(unreliable), .help = "why VMs avoid it"},
+	{"time_us", RESULT_INTEGER, FROM(time), WHEN(has_clock), .help = "a witness's clock, from the leader"},
+	{"leased_address", RESULT_BOOLEAN, INFO(has_leased_address), WHEN(has_clock),
+	 .help = "a witness's address is leased, from the leader"},
+	{"silent_us", RESULT_INTEGER, FROM(view.status.silent), KNOWN(was_heard),
+	 .help = "since the leader last received from it"},
+	{"problems", RESULT_STRING | AS_LIST, .put = put_problems},
+	{0},
+};
+#undef S
+static const struct result node_load_result = {"NodeLoad", node_load_keys};
+
+#define S struct node_row
+static const struct result_key node_keys[] = {
+	{"name", RESULT_STRING, VIA(node, name)},
+	{"id", RESULT_INTEGER, VIA(node, node)},
+	{"state", RESULT_STRING, FROM(view.state), .values = "up|draining|suspect|down|asleep|waking"},
+	{"role", RESULT_STRING, FROM(view.role), .values = "voter|standby|witness"},
+	{"address", RESULT_STRING, VIA(node, address)},
+	{"zone", RESULT_STRING, FROM(zone)},
+	{"labels", RESULT_MAP, .put = put_labels},
+	{"leaving", RESULT_BOOLEAN, VIA(node, leaving)},
+	{"sleep", RESULT_STRING, FROM(sleep),
+	 .values = "awake|arming|copying|draining|powering-off|asleep|waking|missing"},
+	{"leader", RESULT_BOOLEAN, FROM(is_leader)},
+	{"", RESULT_KEYS, WHEN(shows_load), .of = &node_load_result},
+	{0},
+};
+#undef S
+static const struct result node_result = {"Node", node_keys};
+
+static void put_node(struct api *api, const struct store_node *node, struct result_out *out)
 {
-	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	struct node_row r = {.api = api,
+			     .node = node,
+			     .profile = node_profile(api->node, node->node),
+			     .unreliable = node_unreliable(api->node, node->node),
+			     .sleep = store_sleep_phase_name(node->sleep),
+			     .shows_load = !scope_is_member(api->caller)}; /* the load is that of all projects */
+	const struct node_peer_status *s = &r.view.status;
 	struct consensus_view raft;
 
 	consensus_view(api->consensus, &raft);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		pack_node(api, p, &nodes[i], &raft);
-	pack_end(p);
-	free(nodes);
+	view_look_at(api, node, &raft, &r.view);
+	r.zone = r.profile ? r.profile->zone : node->zone;
+	r.is_leader = raft.leader == node->node;
+	r.vms = store_vms_on(api->store, node->node);
+	r.memory_free = node_memory_free(api->node, node->node, s->info.memory_bytes);
+	r.best_cpu = s->info.cpu_level ? vm_cpu_name(s->info.cpu_level) : nullptr;
+	r.guard = store_node_is_witness(node) ? "none" : guard_of(s);
+	r.takeover_wait_ms = node_takeover_wait(api->node, node->node, nullptr) / USEC_PER_MS;
+	r.has_clock = store_node_is_witness(node) && leads(api) && s->info.wall;
+	r.time = clock_wall() + (uint64_t)s->ahead;
+	r.was_heard = s->silent != USEC_INFINITY;
+	result_put_row(out, &r);
 }
 
-void view_nodes(struct api *api, struct pack *p)
+static void put_nodes(const void *row, struct result_out *out)
 {
-	pack_map(p);
-	pack_node_list(api, p);
-	pack_end(p);
+	struct api *api = (struct api *)row;
+	struct store_node nodes[NODES_MAX];
+
+	for (size_t i = 0, n = store_nodes(api->store, nodes, NODES_MAX); i < n; i++)
+		put_node(api, &nodes[i], out);
 }
 
-static void pack_drain_blocker(void *ctx, const char *vm, const char *reason)
+static const struct result_key node_list_keys[] = {
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &node_result},
+	{0},
+};
+const struct result node_list_result = {"NodeList", node_list_keys};
+
+struct drain_blocker {
+	const char *vm, *reason;
+};
+
+#define S struct drain_blocker
+static const struct result_key drain_blocker_keys[] = {
+	{"vm", RESULT_STRING, FROM(vm)},
+	{"reason", RESULT_STRING, FROM(reason)},
+	{0},
+};
+#undef S
+static const struct result drain_blocker_result = {"DrainBlocker", drain_blocker_keys};
+
+static void blocker_cb(void *out, const char *vm, const char *reason)
 {
-	pack_map(ctx);
-	pack_kv_str(ctx, "vm", vm);
-	pack_kv_str(ctx, "reason", reason);
-	pack_end(ctx);
+	result_put_row(out, &(struct drain_blocker){vm, reason});
 }
+
+struct node_details {
+	struct api *api;
+	struct store_node node;
+	const char *departure; /* NULL: this node is not the leader */
+	char departure_reason[ANSWER_BYTES_MAX];
+};
+
+static void put_named_node(const void *row, struct result_out *out)
+{
+	const struct node_details *d = row;
+
+	put_node(d->api, &d->node, out);
+}
+
+static void put_blockers(const void *row, struct result_out *out)
+{
+	const struct node_details *d = row;
+
+	node_drain_blockers(d->api->node, d->node.node, blocker_cb, out);
+}
+
+#define S struct node_details
+static const struct result_key node_details_keys[] = {
+	{"node", RESULT_OBJECT, .put = put_named_node, .of = &node_result},
+	{"drain_blockers", RESULT_OBJECT | AS_LIST, .put = put_blockers, WHEN(departure), .of = &drain_blocker_result,
+	 .help = "VMs that no other node could run; from the leader"},
+	{"departure", RESULT_STRING | OR_ABSENT, FROM(departure), .values = "safe|pending|blocked",
+	 .help = "whether the others keep the quorum without it; pending until its drain has changed the votes"},
+	{"departure_reason", RESULT_STRING | OR_NULL, FROM(departure_reason), WHEN(departure)},
+	{0},
+};
+#undef S
+const struct result node_details_result = {"NodeDetails", node_details_keys};
 
 bool view_node(struct api *api, struct pack *p, const char *name)
 {
-	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t n = store_nodes(api->store, nodes, NODES_MAX), i = 0;
-	struct consensus_view raft;
+	struct node_details d = {.api = api};
 
-	consensus_view(api->consensus, &raft);
-	while (i < n && strcmp(nodes[i].name, name) != 0)
-		i++;
-	if (i < n) {
-		pack_map(p);
-		pack_key(p, "node");
-		pack_node(api, p, &nodes[i], &raft);
-		if (leads(api)) {
-			pack_key(p, "drain_blockers");
-			pack_array(p);
-			node_drain_blockers(api->node, nodes[i].node, pack_drain_blocker, p);
-			pack_end(p);
-			departure_pack(api, &nodes[i], p);
-		}
-		pack_end(p);
-	}
-	free(nodes);
-	return i < n;
+	if (!store_node_named(api->store, name, &d.node))
+		return false;
+	if (leads(api))
+		d.departure = departure_explain(api, &d.node, d.departure_reason);
+	result_pack(p, &node_details_result, &d);
+	return true;
 }
 
 /* ---- VMs ---- */
 
-/* Everything that pack_vm() shows and that does not come from the store must be here: lists are cached by it. */
+/* Everything that VmStatus shows and that does not come from the store must be here: lists are cached by it. */
 struct vm_live {
 	char state[16], waits[REASON_BYTES_MAX], restart[REASON_BYTES_MAX];
 	bool is_settled, is_stranded;
@@ -286,90 +343,134 @@ void view_vm_live(struct api *api, const char *name, struct buf *ret)
 	attachments_add_live(api, vm, ret);
 }
 
-static void pack_reason(struct pack *p, const struct store_vm *vm, const struct vm_live *live)
-{
-	const char *waits = live->waits;
-
-	pack_kv_str(p, "reason", waits[0] ? waits : vm->deleting ? "being deleted" : vm->reason);
-	if (vm->spec.run && !vm->owner)
-		pack_kv_str(p, "reason_code", "unplaced");
-	else if (live->is_stranded)
-		pack_kv_str(p, "reason_code", "fenced");
-	pack_kv_bool(p, "program_ended",
-		     !waits[0] && !vm->deleting && strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0);
-}
-
 /* How much is shown of a VM. */
 enum detail { WITHOUT_DEFINITION, AS_LISTED, IN_FULL };
 
-static void pack_row_definition(struct pack *p, const struct store_vm *vm)
+struct vm_row {
+	struct shown_vm shown;
+	const struct store_vm *vm;
+	struct vm_live live;
+	struct store_node room;
+	char project[NAME_BYTES_MAX], answers[REASON_BYTES_MAX];
+	const char *want, *node, *reason, *reason_code;
+	bool has_definition, is_detailed, has_program_ended, is_isolated;
+};
+
+#define S struct store_vm
+static const struct result_key definition_keys[] = {
+	{"kernel", RESULT_STRING, FROM(spec.kernel)},
+	{"initrd", RESULT_STRING, FROM(spec.initrd)},
+	{"kernel_digest", RESULT_STRING | OR_NULL, FROM(kernel_digest)},
+	{"initrd_digest", RESULT_STRING | OR_NULL, FROM(initrd_digest)},
+	{"cmdline", RESULT_STRING, FROM(spec.cmdline)},
+	{"priority", RESULT_INTEGER, FROM(spec.priority)},
+	{"uuid", RESULT_STRING, FROM(spec.uuid)},
+	{"mac", RESULT_STRING, FROM(mac), .help = "of the first NIC"},
+	{0},
+};
+#undef S
+static const struct result definition_result = {"VmDefinition", definition_keys};
+
+/* Only a client that asks for a brief status gets no definition, so these keys are not optional. */
+static void put_definition(const void *row, struct result_out *out)
 {
-	pack_kv_str(p, "kernel", vm->spec.kernel);
-	pack_kv_str(p, "initrd", vm->spec.initrd);
-	pack_kv_str(p, "kernel_digest", vm->kernel_digest[0] ? vm->kernel_digest : NULL);
-	pack_kv_str(p, "initrd_digest", vm->initrd_digest[0] ? vm->initrd_digest : NULL);
-	pack_kv_str(p, "cmdline", vm->spec.cmdline);
-	pack_kv_u64(p, "priority", vm->spec.priority);
-	pack_kv_str(p, "uuid", vm->spec.uuid);
-	pack_kv_str(p, "mac", vm->mac);
+	const struct vm_row *r = row;
+
+	result_put_row(out, r->has_definition ? r->vm : nullptr);
+}
+
+static void put_fields(const void *row, struct result_out *out)
+{
+	const struct vm_row *r = row;
+
+	if (r->has_definition)
+		spec_put_vm(r->shown.api, r->vm, out);
+}
+
+#define S struct vm_row
+static const struct result_key vm_status_keys[] = {
+	{"name", RESULT_STRING, VIA(vm, spec.name), COLUMN(1, "VM")},
+	{"project", RESULT_STRING | OR_NULL, FROM(project)},
+	{"want", RESULT_STRING, FROM(want), .values = "running|stopped", COLUMN(2, "WANT")},
+	{"state", RESULT_STRING, FROM(live.state), .values = "stopped|starting|running|frozen|stopping|waiting|unknown",
+	 COLUMN(3, "STATE")},
+	{"guest", RESULT_STRING, FROM(live.guest), .values = "stopped|down|unknown|booting|not-responding|up",
+	 .help = "the state of the system inside"},
+	{"node", RESULT_STRING | OR_NULL, FROM(node), COLUMN(4, "NODE")},
+	{"attachments", RESULT_OBJECT | AS_LIST | OR_ABSENT, .put = attachments_put, WHEN(is_detailed),
+	 .of = &vm_attachment_result, .help = "not in lists"},
+	{"reason", RESULT_STRING, FROM(reason), COLUMN(8, "REASON", COLUMN_OWN),
+	 .help = "what it waits for, or its last event"},
+	{"reason_code", RESULT_STRING | OR_ABSENT, FROM(reason_code),
+	 .help = "`unplaced`: it should run, but has no node and no guest; `fenced`: it is frozen or off, and cannot "
+		 "fail over"},
+	{"program_ended", RESULT_BOOLEAN, FROM(has_program_ended),
+	 .help = "`reason` describes how a container's program ended"},
+	{"settled", RESULT_BOOLEAN, FROM(live.is_settled),
+	 .help = "it runs and has not crashed recently, so `reason` is past"},
+	{"deleting", RESULT_BOOLEAN, VIA(vm, deleting), .help = "it disappears once it has stopped"},
+	{"isolated", RESULT_BOOLEAN | OR_ABSENT, FROM(is_isolated)},
+	{"generation", RESULT_INTEGER, VIA(vm, gen)},
+	{"vcpus", RESULT_INTEGER, VIA(vm, spec.vcpus), COLUMN(5, "VCPUS")},
+	{"memory_bytes", RESULT_INTEGER, VIA(vm, spec.memory_bytes), COLUMN(6, "MEMORY", COLUMN_SIZE)},
+	{"", RESULT_KEYS, .put = put_definition, .of = &definition_result},
+	{"macs", RESULT_STRING | AS_LIST, .put = vm_nics_put_macs, WHEN(is_detailed),
+	 .help = "of all NICs; not in lists"},
+	{"", RESULT_KEYS, .put = shutdown_put, WHEN(is_detailed), .of = &shutdown_result},
+	{"unmounted_volumes", RESULT_STRING | OR_ABSENT, .put = declared_put_unmounted, WHEN(is_detailed),
+	 .help = "paths that a container's image declares, and that have no disk; not in lists"},
+	{"answers_at", RESULT_STRING | OR_NULL, FROM(answers), COLUMN(7, "ADDRESS"), .help = "the guest's IP address"},
+	{"since", RESULT_TIME, VIA(vm, since)},
+	{"", RESULT_KEYS, .put = observations_put_boot, WHEN(is_detailed), .of = &guest_boot_result},
+	{"fails", RESULT_INTEGER, VIA(vm, fails), .help = "failures in a row"},
+	{"next_start", RESULT_STRING | OR_NULL, FROM(live.restart), .help = "the changes that wait for the next start"},
+	{"migration", RESULT_OBJECT | OR_NULL, .put = migration_put, .of = &migration_result,
+	 .help = "the current or last live migration"},
+	{"", RESULT_KEYS, .put = put_fields, .of = &spec_vm_result},
+	{0},
+};
+#undef S
+const struct result vm_status_result = {"VmStatus", vm_status_keys};
+
+static void describe_vm(struct api *api, const struct store_vm *vm, enum detail detail, struct vm_row *r)
+{
+	*r = (struct vm_row){.shown = {api, vm},
+			     .vm = vm,
+			     .want = vm->spec.run ? "running" : "stopped",
+			     .has_definition = detail != WITHOUT_DEFINITION,
+			     .is_detailed = detail == IN_FULL,
+			     .is_isolated = store_is_isolated(api->store, vm->spec.name)};
+	look_at_vm(api, vm, &r->live);
+	(void)store_project_of(api->store, "vm", vm->spec.name, r->project);
+	store_vm_answers(api->store, vm, r->answers);
+	r->node = view_node_name(api, vm->owner, &r->room);
+	r->reason = r->live.waits[0] ? r->live.waits : vm->deleting ? "being deleted" : vm->reason;
+	r->reason_code = vm->spec.run && !vm->owner ? "unplaced" : r->live.is_stranded ? "fenced" : nullptr;
+	r->has_program_ended =
+		r->reason == vm->reason && strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0;
 }
 
 static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, enum detail detail)
 {
-	bool is_detailed = detail == IN_FULL;
-	char answers[REASON_BYTES_MAX], since[32];
-	struct store_node room;
-	struct vm_live live;
+	struct vm_row row;
 
-	look_at_vm(api, vm, &live);
-	clock_format(vm->since, since, sizeof since);
-	pack_map(p);
-	pack_kv_str(p, "name", vm->spec.name);
-	scope_pack_project(api, "vm", vm->spec.name, p);
-	pack_kv_str(p, "want", vm->spec.run ? "running" : "stopped");
-	pack_kv_str(p, "state", live.state);
-	pack_kv_str(p, "guest", live.guest);
-	pack_kv_str(p, "node", node_name(api, vm->owner, &room));
-	if (is_detailed)
-		attachments_pack(api, vm, p);
-	pack_reason(p, vm, &live);
-	pack_kv_bool(p, "settled", live.is_settled);
-	pack_kv_bool(p, "deleting", vm->deleting);
-	if (store_is_isolated(api->store, vm->spec.name))
-		pack_kv_bool(p, "isolated", true);
-	pack_kv_u64(p, "generation", vm->gen);
-	pack_kv_u64(p, "vcpus", vm->spec.vcpus);
-	pack_kv_u64(p, "memory_bytes", vm->spec.memory_bytes);
-	if (detail != WITHOUT_DEFINITION)
-		pack_row_definition(p, vm);
-	if (is_detailed) {
-		vm_nics_pack_macs(api, vm->spec.name, p);
-		shutdown_pack(api, vm, p);
-		declared_pack(api, vm, p);
-	}
-	store_vm_answers(api->store, vm, answers);
-	pack_kv_str(p, "answers_at", answers[0] ? answers : NULL);
-	pack_kv_str(p, "since", since);
-	if (is_detailed)
-		observations_pack(api, vm, p);
-	pack_kv_u64(p, "fails", vm->fails);
-	pack_kv_str(p, "next_start", live.restart[0] ? live.restart : NULL);
-	pack_key(p, "migration");
-	migration_pack(api, vm, p);
-	if (detail != WITHOUT_DEFINITION)
-		spec_show_vm(api, vm, p);
-	pack_end(p);
+	describe_vm(api, vm, detail, &row);
+	result_pack(p, &vm_status_result, &row);
 }
 
-static bool pack_vm_list(struct api *api, struct listing *l, enum detail detail)
+void view_vm_status(struct api *api, const char *name, struct pack *p)
+{
+	struct store_vm vm;
+
+	CHECK(store_vm(api->store, name, &vm) && !vm.is_export);
+	pack_vm(api, p, &vm, IN_FULL);
+}
+
+static bool pack_vm_items(struct api *api, struct listing *l, enum detail detail)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(api->node, &n);
 
-	if (l->next == 0) {
-		pack_key(&l->p, "vms");
-		pack_array(&l->p);
-	}
 	while (l->next < n) {
 		const struct store_vm *vm = &vms[l->next++];
 
@@ -381,145 +482,175 @@ static bool pack_vm_list(struct api *api, struct listing *l, enum detail detail)
 			return false;
 	}
 	l->next = 0;
-	pack_end(&l->p);
 	return true;
 }
+
+static const struct result_key vm_list_keys[] = {
+	{"vms", RESULT_OBJECT | AS_STREAM, .of = &vm_status_result},
+	{0},
+};
+const struct result vm_list_result = {"VmStatusList", vm_list_keys};
 
 bool view_vms(struct api *api, struct listing *l)
 {
-	if (l->next == 0)
-		pack_map(&l->p);
-	if (!pack_vm_list(api, l, AS_LISTED))
-		return false;
-	pack_end(&l->p);
-	return true;
+	if (l->position == 0)
+		(void)result_pack_until(&l->p, &vm_list_result, nullptr, &l->position);
+	return pack_vm_items(api, l, AS_LISTED) && result_pack_until(&l->p, &vm_list_result, nullptr, &l->position);
 }
 
-static void pack_detaching(struct api *api, struct pack *p, const struct store_vm *vm)
+static void put_detaching(const void *row, struct result_out *out)
 {
+	const struct shown_vm *s = row;
 	size_t n;
-	const struct store_volume *volumes = node_detaching(api->node, vm, &n);
+	const struct store_volume *volumes = node_detaching(s->api->node, s->vm, &n);
 
-	if (n == 0)
-		return;
-	pack_key(p, "detaching");
-	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		pack_str(p, volumes[i].name);
-	pack_end(p);
+		result_put_text(out, volumes[i].name);
 }
+
+static const struct result_key vm_details_keys[] = {
+	{"vm", RESULT_OBJECT, .of = &vm_status_result},
+	{"detaching", RESULT_STRING | AS_LIST | OR_ABSENT, .put = put_detaching,
+	 .help = "removed disks that the guest has not released"},
+	{0},
+};
+const struct result vm_details_result = {"VmDetails", vm_details_keys};
 
 bool view_vm(struct api *api, struct pack *p, const char *name)
 {
 	struct store_vm vm;
+	struct vm_row row;
 
 	if (!store_vm(api->store, name, &vm) || vm.is_export)
 		return false;
-	pack_map(p);
-	pack_key(p, "vm");
-	pack_vm(api, p, &vm, IN_FULL);
-	pack_detaching(api, p, &vm);
-	pack_end(p);
+	describe_vm(api, &vm, IN_FULL, &row);
+	result_pack(p, &vm_details_result, &row);
 	return true;
 }
 
 /* ---- all ---- */
 
-static void pack_cluster(struct api *api, struct pack *p, bool quorum)
-{
-	struct consensus_view raft;
-	struct store_cluster cluster;
-	struct store_node room;
+struct own_state {
+	struct api *api;
+	uint64_t applied, hash, level;
+	const char *timing;
+	usec_t level_rises;
+	bool shows_all, is_local;
+};
 
-	consensus_view(api->consensus, &raft);
-	store_cluster(api->store, &cluster);
-	pack_kv_str(p, "cluster", cluster.name);
-	pack_kv_str(p, "id", api->cluster);
-	pack_kv_u64(p, "term", raft.term);
-	pack_kv_str(p, "leader", quorum ? node_name(api, raft.leader, &room) : NULL);
-	pack_kv_bool(p, "quorum", quorum);
-	pack_kv_bool(p, "removed", api->vitals.is_removed);
-	pack_node_list(api, p);
-}
-
-/* The nodes that are not known to support the next level, while this one does. */
-static void pack_awaited(struct api *api, struct pack *p, bool is_waiting)
+/* Puts the nodes that are not known to support the next level, while this one does. */
+static void put_awaited(const void *row, struct result_out *out)
 {
+	const struct own_state *s = row;
+	struct api *api = s->api;
 	struct store_node nodes[NODES_MAX];
-	uint32_t level = store_level(api->store);
-	size_t n = is_waiting && level < CLUSTER_LEVEL ? store_nodes(api->store, nodes, NODES_MAX) : 0;
+	size_t n = s->shows_all && !s->level_rises && s->level < CLUSTER_LEVEL
+			   ? store_nodes(api->store, nodes, NODES_MAX)
+			   : 0;
 
-	pack_key(p, "level_waits_for");
-	pack_array(p);
 	for (size_t i = 0; i < n; i++)
 		if (nodes[i].node != api->self &&
-		    (!net_peer_is_up(api->net, nodes[i].node) || net_peer_level(api->net, nodes[i].node) <= level))
-			pack_str(p, nodes[i].name);
-	pack_end(p);
+		    (!net_peer_is_up(api->net, nodes[i].node) || net_peer_level(api->net, nodes[i].node) <= s->level))
+			result_put_text(out, nodes[i].name);
 }
+
+#define S struct own_state
+static const struct result_key own_state_keys[] = {
+	{"node", RESULT_STRING, VIA(api, name),
+	 .help = "the responding node, whose state `applied`, `hash` and `stale` describe"},
+	{"applied", RESULT_INTEGER, FROM(applied)},
+	{"hash", RESULT_UINT64, FROM(hash), WHEN(shows_all), .help = "of its state"},
+	{"level", RESULT_INTEGER, FROM(level), .help = "the cluster feature level"},
+	{"timing", RESULT_STRING, FROM(timing)},
+	{"level_rises", RESULT_TIME | OR_NULL, FROM(level_rises)},
+	{"level_waits_for", RESULT_STRING | AS_LIST, .put = put_awaited, .help = "nodes"},
+	{"", RESULT_KEYS, BEHIND(api), WHEN(shows_all), .of = &site_power_result},
+	{"stale", RESULT_BOOLEAN, FROM(is_local)},
+	{0},
+};
+#undef S
+static const struct result own_state_result = {"OwnState", own_state_keys};
 
 static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 {
-	usec_t rises = api->level_rises_at(api->ctx);
-	bool is_member = scope_is_member(api->caller);
-	char time[32];
+	bool shows_all = !scope_is_member(api->caller);
 
-	pack_kv_str(p, "node", api->name);
-	pack_kv_u64(p, "applied", store_applied(api->store));
-	if (!is_member)
-		pack_kv_u64(p, "hash", store_hash(api->store));
-	pack_kv_u64(p, "level", store_level(api->store));
-	pack_kv_str(p, "timing", api->timing->profile);
-	if (rises)
-		clock_format(rises, time, sizeof time);
-	pack_kv_str(p, "level_rises", rises ? time : NULL);
-	pack_awaited(api, p, !rises && !is_member);
-	if (!is_member)
-		site_pack_power(api, p);
-	pack_kv_bool(p, "stale", is_local);
+	result_pack_keys(p, &own_state_result,
+			 &(struct own_state){api, store_applied(api->store), shows_all ? store_hash(api->store) : 0,
+					     store_level(api->store), api->timing->profile,
+					     api->level_rises_at(api->ctx), shows_all, is_local});
 }
 
-static void pack_empty_list(struct pack *p, const char *key)
+struct cluster_row {
+	struct api *api;
+	struct store_cluster cluster;
+	uint64_t term;
+	const char *leader;
+	bool has_quorum;
+};
+
+#define S struct cluster_row
+static const struct result_key cluster_status_keys[] = {
+	{"cluster", RESULT_STRING, FROM(cluster.name)},
+	{"id", RESULT_STRING, VIA(api, cluster)},
+	{"term", RESULT_INTEGER, FROM(term)},
+	{"leader", RESULT_STRING | OR_NULL, FROM(leader)},
+	{"quorum", RESULT_BOOLEAN, FROM(has_quorum)},
+	{"removed", RESULT_BOOLEAN, VIA(api, vitals.is_removed), .help = "the responding node is no longer a member"},
+	{"", RESULT_KEYS, BEHIND(api), .of = &node_list_result},
+	{"vms", RESULT_OBJECT | AS_STREAM, .of = &vm_status_result},
+	{"volumes", RESULT_OBJECT | AS_STREAM, .of = &volume_status_result},
+	{"", RESULT_KEYS | AS_STREAM, .of = &troubles_result},
+	{"", RESULT_KEYS | AS_STREAM, .of = &own_state_result},
+	{0},
+};
+#undef S
+const struct result cluster_status_result = {"ClusterStatus", cluster_status_keys};
+
+static void begin_status(struct api *api, struct listing *l, const struct consensus_view *raft, bool quorum)
 {
-	pack_key(p, key);
-	pack_array(p);
-	pack_end(p);
+	struct cluster_row row = {.api = api, .term = raft->term, .has_quorum = quorum};
+	struct store_node room;
+
+	store_cluster(api->store, &row.cluster);
+	row.leader = quorum ? view_node_name(api, raft->leader, &room) : nullptr;
+	(void)result_pack_until(&l->p, &cluster_status_result, &row, &l->position);
+}
+
+/* Moves on to the next AS_STREAM key of the table, which is the next part. True: there is none. */
+static bool end_part(struct listing *l)
+{
+	l->part++;
+	return result_pack_until(&l->p, &cluster_status_result, nullptr, &l->position);
 }
 
 bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum, bool is_brief)
 {
-	enum { CLUSTER, VMS, VOLUMES, TROUBLES, REST };
+	enum { VMS, VOLUMES, TROUBLES };
+	bool has_tables = !store_awaits_level(api->store);
 	struct consensus_view raft;
 
 	consensus_view(api->consensus, &raft);
 	quorum = quorum && raft.leader != 0;
-	if (l->part == CLUSTER) {
-		pack_map(&l->p);
-		pack_cluster(api, &l->p, quorum);
-		l->part = VMS;
-	}
-	if (l->part == VMS && store_awaits_level(api->store)) { /* tables may be missing */
-		pack_empty_list(&l->p, "vms");
-		pack_empty_list(&l->p, "volumes");
-		l->part = TROUBLES;
-	}
+	if (l->position == 0)
+		begin_status(api, l, &raft, quorum);
 	if (l->part == VMS) {
-		if (!pack_vm_list(api, l, is_brief ? WITHOUT_DEFINITION : AS_LISTED))
+		if (has_tables && !pack_vm_items(api, l, is_brief ? WITHOUT_DEFINITION : AS_LISTED))
 			return false;
-		l->part = VOLUMES;
+		(void)end_part(l);
 	}
 	if (l->part == VOLUMES) {
-		if (!view_volume_list(api, l))
+		if (has_tables && !view_volume_items(api, l))
 			return false;
-		l->part = TROUBLES;
+		(void)end_part(l);
 	}
 	if (l->part == TROUBLES) {
 		troubles_pack(api, &l->p, quorum);
-		l->part = REST;
+		(void)end_part(l);
 		if (clock_boottime() >= l->until)
 			return false;
 	}
 	pack_own_state(api, &l->p, is_local);
-	pack_end(&l->p);
+	CHECK(end_part(l));
 	return true;
 }

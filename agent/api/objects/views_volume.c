@@ -15,11 +15,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *node_name(struct api *api, node_id_t node, struct store_node *room)
-{
-	return node && store_node(api->store, node, room) ? room->name : NULL;
-}
-
 /* What the primary says of its peer. False: nothing. */
 static bool peer_of(const struct engine_status *s, node_id_t node, struct engine_peer *ret)
 {
@@ -42,30 +37,9 @@ static uint64_t estimate(const struct engine_peer *peer)
 	return done ? peer->need * (peer->busy_us / USEC_PER_MS) / done / 1000 + 1 : 0;
 }
 
-/* What its own engine says of a replica. */
-static void pack_own_words(struct api *api, struct pack *p, const struct store_volume *v, const struct store_replica *r)
+static bool is_complete(const struct store_replica *r, const struct engine_status *own)
 {
-	struct engine_status s = {0};
-	bool told = node_replica_status(api->node, v, r->node, &s);
-
-	pack_kv_bool(p, "kept", node_replica_is_kept(r));
-	pack_kv_bool(p, "complete", r->in_sync || (r->incarnation != 0 && r->replica[0] && !s.partial));
-	pack_kv_bool(p, "half_resynced", outdated_replica(api, v, r).state == OUTDATED_HALF_RESYNCED);
-	pack_key(p, "has_bytes");
-	if (told && s.partial)
-		pack_u64(p, s.has);
-	else
-		pack_nil(p); /* all of it, or not known */
-	pack_kv_str(p, "problem", s.broken ? s.problem : NULL);
-	pack_kv_str(p, "pool", pool_shown(r->pool));
-	if (strcmp(r->pool, v->pool) == 0 || r->leaving)
-		return;
-	pack_key(p, "move");
-	pack_map(p);
-	pack_kv_u64(p, "copied_bytes", s.moved < s.has ? s.moved : s.has);
-	pack_kv_u64(p, "total_bytes", s.has);
-	pack_kv_str(p, "problem", s.move_problem[0] ? s.move_problem : NULL);
-	pack_end(p);
+	return r->in_sync || (r->incarnation != 0 && r->replica[0] && !own->partial);
 }
 
 /* Only the leader hears from every node. Any other one judges by its own links. */
@@ -76,176 +50,251 @@ static bool is_reachable(struct api *api, node_id_t node)
 	return node == api->self || net_peer_is_up(api->net, node);
 }
 
-static void pack_replica(struct api *api, struct pack *p, const struct store_volume *v, const struct store_replica *r,
-			 const struct engine_status *s, const struct store_findings *findings)
-{
-	struct engine_peer peer = {0};
+struct replica_row {
+	struct engine_status own; /* from its own engine */
+	struct engine_peer peer;  /* from the primary's */
 	struct store_node room;
-	bool told = s && peer_of(s, r->node, &peer);
-	const char *state = "stale";
+	const char *node, *state, *pool;
+	uint64_t seconds_left, moved;
+	bool is_primary, knows_behind, is_behind, is_reachable, lost_power, is_kept, is_complete, is_half_resynced,
+		is_partial, is_moving;
+};
+
+#define S struct replica_row
+static const struct result_key pool_move_keys[] = {
+	{"copied_bytes", RESULT_INTEGER, FROM(moved)},
+	{"total_bytes", RESULT_INTEGER, FROM(own.has)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(own.move_problem)},
+	{0},
+};
+#undef S
+static const struct result pool_move_result = {"PoolMove", pool_move_keys};
+
+#define S struct replica_row
+static const struct result_key replica_keys[] = {
+	{"node", RESULT_STRING | OR_NULL, FROM(node)},
+	{"state", RESULT_STRING, FROM(state), .values = "in-sync|damaged|syncing|stale|leaving"},
+	{"primary", RESULT_BOOLEAN, FROM(is_primary)},
+	{"behind_bytes", RESULT_INTEGER, FROM(peer.need), KNOWN(knows_behind), .help = "null if unknown"},
+	{"seconds_left", RESULT_INTEGER, FROM(seconds_left), WHEN(is_behind), .help = "of its resync"},
+	{"reachable", RESULT_BOOLEAN, FROM(is_reachable)},
+	{"lost_power", RESULT_BOOLEAN, FROM(lost_power)},
+	{"kept", RESULT_BOOLEAN, FROM(is_kept)},
+	{"complete", RESULT_BOOLEAN, FROM(is_complete)},
+	{"half_resynced", RESULT_BOOLEAN, FROM(is_half_resynced)},
+	{"has_bytes", RESULT_INTEGER, FROM(own.has), KNOWN(is_partial), .help = "null if it is complete, or unknown"},
+	{"problem", RESULT_STRING, FROM(own.problem), KNOWN(own.broken)},
+	{"pool", RESULT_STRING, FROM(pool)},
+	{"move", RESULT_OBJECT, WHEN(is_moving), .of = &pool_move_result, .help = "while it moves to another pool"},
+	{0},
+};
+#undef S
+static const struct result replica_result = {"Replica", replica_keys};
+
+struct volume_row {
+	struct api *api;
+	const struct store_volume *v;
+	struct store_findings findings;
+	struct engine_status status; /* from the primary's engine, if @is_told */
+	struct store_node rooms[2];
+	char project[NAME_BYTES_MAX], problem[REASON_BYTES_MAX];
+	const char *primary, *vm, *export_node, *pool;
+	usec_t unverified_at;
+	uint64_t remaining_ms;
+	bool is_told, is_exported, is_detaching, has_export, is_export_placed, is_fetching, is_led, is_served;
+};
+
+static void put_replica(const struct volume_row *of, const struct store_replica *r, struct result_out *out)
+{
+	struct api *api = of->api;
+	const struct store_volume *v = of->v;
+	struct replica_row row = {.state = "stale",
+				  .pool = pool_shown(r->pool),
+				  .is_primary = r->node == v->primary,
+				  .is_reachable = is_reachable(api, r->node),
+				  .lost_power = store_replica_lost_power(r),
+				  .is_kept = node_replica_is_kept(r),
+				  .is_half_resynced = outdated_replica(api, v, r).state == OUTDATED_HALF_RESYNCED,
+				  .is_moving = strcmp(r->pool, v->pool) != 0 && !r->leaving};
+	bool told = of->is_told && peer_of(&of->status, r->node, &row.peer);
 
 	if (r->leaving)
-		state = "leaving";
+		row.state = "leaving";
 	else if (store_replica_is_good(r))
-		state = store_findings_blame(findings, r->node) ? "damaged" : "in-sync";
-	else if (told && peer.connected)
-		state = "syncing";
-	pack_map(p);
-	pack_kv_str(p, "node", node_name(api, r->node, &room));
-	pack_kv_str(p, "state", state);
-	pack_kv_bool(p, "primary", r->node == v->primary);
-	pack_key(p, "behind_bytes");
-	if (told || r->node == v->primary || store_replica_is_good(r))
-		pack_u64(p, peer.need);
-	else
-		pack_nil(p); /* not known */
-	if (told && peer.need)
-		pack_kv_u64(p, "seconds_left", estimate(&peer));
-	pack_kv_bool(p, "reachable", is_reachable(api, r->node));
-	pack_kv_bool(p, "lost_power", store_replica_lost_power(r));
-	pack_own_words(api, p, v, r);
-	pack_end(p);
+		row.state = store_findings_blame(&of->findings, r->node) ? "damaged" : "in-sync";
+	else if (told && row.peer.connected)
+		row.state = "syncing";
+	row.node = view_node_name(api, r->node, &row.room);
+	row.knows_behind = told || row.is_primary || store_replica_is_good(r);
+	row.is_behind = told && row.peer.need;
+	row.seconds_left = estimate(&row.peer);
+	row.is_partial = node_replica_status(api->node, v, r->node, &row.own) && row.own.partial;
+	row.is_complete = is_complete(r, &row.own);
+	row.moved = row.own.moved < row.own.has ? row.own.moved : row.own.has;
+	result_put_row(out, &row);
 }
 
-static void pack_scrub(struct pack *p, const struct engine_status *s)
+static void put_replicas(const void *row, struct result_out *out)
 {
-	pack_key(p, "scrub");
-	pack_map(p);
-	pack_kv_bool(p, "running", s->scrubbing);
-	pack_kv_u64(p, "at_bytes", s->scrub_at);
-	pack_kv_u64(p, "bad_blocks", s->scrub_bad);
-	pack_kv_u64(p, "passes", s->scrub_passes);
-	pack_end(p);
+	const struct volume_row *r = row;
+
+	for (size_t i = 0; i < r->v->n_members; i++)
+		put_replica(r, &r->v->members[i], out);
 }
 
-static void pack_use(struct api *api, struct pack *p, const struct store_volume *v)
+static void put_nodes_wanted(const void *row, struct result_out *out)
 {
-	bool exported = strncmp(v->vm, STORE_EXPORT, strlen(STORE_EXPORT)) == 0;
+	const struct volume_row *r = row;
 	struct store_node room;
+
+	for (size_t i = 0; i < REPLICAS_MAX && r->v->nodes[i]; i++)
+		result_put_text(out, view_node_name(r->api, r->v->nodes[i], &room));
+}
+
+static void put_attachment(const void *row, struct result_out *out)
+{
+	const struct volume_row *r = row;
+
+	(void)attachment_put(r->api, r->v, out);
+}
+
+static void put_fields(const void *row, struct result_out *out)
+{
+	const struct volume_row *r = row;
+
+	spec_put(r->api, &volume_kind, r->v->name, out);
+}
+
+#define S struct volume_row
+static const struct result_key restoring_keys[] = {
+	{"absent_bytes", RESULT_INTEGER, FROM(status.fetch.absent), WHEN(status.fetch.is_known)},
+	{"damaged_bytes", RESULT_INTEGER, FROM(status.fetch.damaged), WHEN(status.fetch.is_known)},
+	{"remaining_ms", RESULT_INTEGER, FROM(remaining_ms), WHEN(status.fetch.bytes_per_sec)},
+	{0},
+};
+#undef S
+static const struct result restoring_result = {"Restoring", restoring_keys};
+
+#define S struct engine_status
+static const struct result_key scrub_keys[] = {
+	{"running", RESULT_BOOLEAN, FROM(scrubbing)},
+	{"at_bytes", RESULT_INTEGER, FROM(scrub_at)},
+	{"bad_blocks", RESULT_INTEGER, FROM(scrub_bad)},
+	{"passes", RESULT_INTEGER, FROM(scrub_passes)},
+	{0},
+};
+#undef S
+static const struct result scrub_result = {"Scrub", scrub_keys};
+
+#define S struct engine_active
+static const struct result_key active_keys[] = {
+	{"bytes", RESULT_INTEGER, FROM(bytes)},
+	{"size", RESULT_INTEGER, FROM(size)},
+	{"limit_bytes", RESULT_INTEGER, FROM(limit)},
+	{0},
+};
+#undef S
+static const struct result active_result = {"ActiveExtents", active_keys};
+
+#define S struct volume_row
+static const struct result_key volume_status_keys[] = {
+	{"name", RESULT_STRING, VIA(v, name)},
+	{"project", RESULT_STRING | OR_NULL, FROM(project)},
+	{"id", RESULT_STRING, VIA(v, id)},
+	{"size", RESULT_INTEGER, VIA(v, size), .help = "in bytes"},
+	{"grow_to", RESULT_INTEGER | OR_NULL, VIA(v, grow_to), .help = "the size that it is growing to"},
+	{"epoch", RESULT_INTEGER, VIA(v, epoch)},
+	{"primary", RESULT_STRING | OR_NULL, FROM(primary)},
+	{"exported", RESULT_BOOLEAN, FROM(is_exported)},
+	{"vm", RESULT_STRING | OR_NULL, FROM(vm)},
+	{"detaching", RESULT_BOOLEAN, FROM(is_detaching), .help = "its guest has not released the removed disk yet"},
+	{"attachment", RESULT_OBJECT | OR_ABSENT, .put = put_attachment, .of = &attachment_result,
+	 .help = "while an owner has it attached, or it is detaching"},
+	{"export_node", RESULT_STRING | OR_NULL, FROM(export_node), WHEN(has_export)},
+	{"export_placed", RESULT_BOOLEAN, FROM(is_export_placed), WHEN(has_export)},
+	{"image", RESULT_STRING | OR_NULL, VIA(v, image)},
+	{"encrypted", RESULT_BOOLEAN, VIA(v, encrypted)},
+	{"pool", RESULT_STRING, FROM(pool)},
+	{"filling", RESULT_BOOLEAN, VIA(v, filling), .help = "it is being initialized from its image"},
+	{"restoring", RESULT_OBJECT, WHEN(is_fetching), .of = &restoring_result, .help = "during an instant restore"},
+	{"replicas_wanted", RESULT_INTEGER, VIA(v, replicas)},
+	{"nodes_wanted", RESULT_STRING | AS_LIST, .put = put_nodes_wanted},
+	{"replicas", RESULT_OBJECT | AS_LIST, .put = put_replicas, .of = &replica_result},
+	{"led", RESULT_BOOLEAN, FROM(is_led), .help = "its primary is serving the current epoch"},
+	{"served", RESULT_BOOLEAN, FROM(is_served)},
+	{"degraded_since", RESULT_TIME | OR_NULL, VIA(v, degraded)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
+	{"undecided_blocks", RESULT_INTEGER, FROM(findings.damage.undecided)},
+	{"unreadable_blocks", RESULT_INTEGER, FROM(findings.damage.unreadable)},
+	{"repaired_blocks", RESULT_INTEGER, FROM(findings.repaired)},
+	{"unverified_at", RESULT_TIME | OR_NULL, FROM(unverified_at)},
+	{"scrub", RESULT_OBJECT, FROM(status), WHEN(is_told), .of = &scrub_result},
+	{"active", RESULT_OBJECT, FROM(status.active), WHEN(status.active.limit), .of = &active_result},
+	{"", RESULT_KEYS, .put = put_fields, .kind = "volume"},
+	{0},
+};
+#undef S
+const struct result volume_status_result = {"VolumeStatus", volume_status_keys};
+
+static void describe_use(struct volume_row *r)
+{
 	struct store_vm vm;
 
-	pack_kv_bool(p, "exported", exported);
-	pack_kv_str(p, "vm", v->vm[0] && !exported ? v->vm : NULL);
-	pack_kv_bool(p, "detaching", v->disk == VM_DETACHING_DISK);
-	attachment_pack(api, v, p);
-	if (!exported || !store_vm(api->store, v->vm, &vm))
+	r->is_exported = strncmp(r->v->vm, STORE_EXPORT, strlen(STORE_EXPORT)) == 0;
+	r->vm = r->is_exported ? nullptr : r->v->vm;
+	r->is_detaching = r->v->disk == VM_DETACHING_DISK;
+	r->has_export = r->is_exported && store_vm(r->api->store, r->v->vm, &vm);
+	if (!r->has_export)
 		return;
-	pack_kv_str(p, "export_node", node_name(api, vm.node, &room));
-	pack_kv_bool(p, "export_placed", vm.owner == vm.node);
+	r->export_node = view_node_name(r->api, vm.node, &r->rooms[1]);
+	r->is_export_placed = vm.owner == vm.node;
 }
 
-static void pack_problem(struct api *api, struct pack *p, const struct store_volume *v,
-			 const struct store_findings *findings)
+static void describe_volume(struct api *api, const struct store_volume *v, struct volume_row *r)
 {
-	char problem[REASON_BYTES_MAX];
+	const struct engine_status *s = &r->status;
 
-	node_volume_problem(api->node, v, problem);
-	if (!problem[0])
-		findings_describe(&findings->damage, problem);
-	if (!problem[0])
-		node_describe_move(api->node, v, problem);
-	pack_kv_str(p, "problem", problem[0] ? problem : NULL);
-}
-
-/* It costs a query, so lists do not have it. */
-static void pack_backup(struct api *api, struct pack *p, const struct store_volume *v)
-{
-	usec_t backup = outdated_newest_backup(api, v);
-	char time[32];
-
-	clock_format(backup, time, sizeof time);
-	pack_kv_str(p, "newest_backup", backup ? time : NULL);
-}
-
-static void pack_restore(struct pack *p, const struct engine_fetch *f)
-{
-	pack_key(p, "restoring");
-	pack_map(p);
-	if (f->is_known) {
-		pack_kv_u64(p, "absent_bytes", f->absent);
-		pack_kv_u64(p, "damaged_bytes", f->damaged);
-	}
-	if (f->bytes_per_sec)
-		pack_kv_u64(p, "remaining_ms", f->absent * 1000 / f->bytes_per_sec);
-	pack_end(p);
-}
-
-static void pack_active(struct pack *p, const struct engine_active *a)
-{
-	pack_key(p, "active");
-	pack_map(p);
-	pack_kv_u64(p, "bytes", a->bytes);
-	pack_kv_u64(p, "size", a->size);
-	pack_kv_u64(p, "limit_bytes", a->limit);
-	pack_end(p);
+	*r = (struct volume_row){.api = api,
+				 .v = v,
+				 .findings = findings_of(api, v),
+				 .pool = pool_shown(v->pool),
+				 .unverified_at = store_volume_unverified_at(api->store, v),
+				 .is_fetching = store_volume_is_fetching(v)};
+	(void)store_project_of(api->store, "volume", v->name, r->project);
+	r->primary = view_node_name(api, v->primary, &r->rooms[0]);
+	describe_use(r);
+	r->is_told = node_volume_status(api->node, v, &r->status);
+	r->is_led = r->is_told && s->leads && s->epoch == v->epoch;
+	r->is_served = r->is_told && s->serves;
+	r->remaining_ms = s->fetch.bytes_per_sec ? s->fetch.absent * 1000 / s->fetch.bytes_per_sec : 0;
+	node_volume_problem(api->node, v, r->problem);
+	if (!r->problem[0])
+		findings_describe(&r->findings.damage, r->problem);
+	if (!r->problem[0])
+		node_describe_move(api->node, v, r->problem);
 }
 
 static void pack_volume(struct api *api, struct pack *p, const struct store_volume *v)
 {
-	const struct store_findings findings = findings_of(api, v);
-	char since[32];
-	uint64_t unverified_at = store_volume_unverified_at(api->store, v);
-	struct engine_status s = {0};
-	bool told = node_volume_status(api->node, v, &s);
-	struct store_node room;
+	struct volume_row row;
 
-	pack_map(p);
-	pack_kv_str(p, "name", v->name);
-	scope_pack_project(api, "volume", v->name, p);
-	pack_kv_str(p, "id", v->id);
-	pack_kv_u64(p, "size", v->size);
-	pack_key(p, "grow_to");
-	if (v->grow_to)
-		pack_u64(p, v->grow_to);
-	else
-		pack_nil(p);
-	pack_kv_u64(p, "epoch", v->epoch);
-	pack_kv_str(p, "primary", node_name(api, v->primary, &room));
-	pack_use(api, p, v);
-	pack_kv_str(p, "image", v->image[0] ? v->image : NULL);
-	pack_kv_bool(p, "encrypted", v->encrypted);
-	pack_kv_str(p, "pool", pool_shown(v->pool));
-	pack_kv_bool(p, "filling", v->filling);
-	if (store_volume_is_fetching(v))
-		pack_restore(p, &s.fetch);
-	pack_kv_u64(p, "replicas_wanted", v->replicas);
-	pack_key(p, "nodes_wanted");
-	pack_array(p);
-	for (size_t i = 0; i < REPLICAS_MAX && v->nodes[i]; i++)
-		pack_str(p, node_name(api, v->nodes[i], &room));
-	pack_end(p);
-	pack_key(p, "replicas");
-	pack_array(p);
-	for (size_t i = 0; i < v->n_members; i++)
-		pack_replica(api, p, v, &v->members[i], told ? &s : NULL, &findings);
-	pack_end(p);
-	pack_kv_bool(p, "led", told && s.leads && s.epoch == v->epoch);
-	pack_kv_bool(p, "served", told && s.serves);
-	clock_format(v->degraded, since, sizeof since);
-	pack_kv_str(p, "degraded_since", v->degraded ? since : NULL);
-	pack_problem(api, p, v, &findings);
-	pack_kv_u64(p, "undecided_blocks", findings.damage.undecided);
-	pack_kv_u64(p, "unreadable_blocks", findings.damage.unreadable);
-	pack_kv_u64(p, "repaired_blocks", findings.repaired);
-	clock_format(unverified_at, since, sizeof since);
-	pack_kv_str(p, "unverified_at", unverified_at ? since : NULL);
-	if (told)
-		pack_scrub(p, &s);
-	if (s.active.limit)
-		pack_active(p, &s.active);
-	spec_show(api, &volume_kind, v->name, p);
-	pack_end(p);
+	describe_volume(api, v, &row);
+	result_pack(p, &volume_status_result, &row);
 }
 
-bool view_volume_list(struct api *api, struct listing *l)
+void view_volume_status(struct api *api, const char *name, struct pack *p)
+{
+	struct store_volume v;
+
+	CHECK(store_volume(api->store, name, &v));
+	pack_volume(api, p, &v);
+}
+
+bool view_volume_items(struct api *api, struct listing *l)
 {
 	size_t n;
 	const struct store_volume *v = node_volumes(api->node, &n);
 
-	if (l->next == 0) {
-		pack_key(&l->p, "volumes");
-		pack_array(&l->p);
-	}
 	while (l->next < n) {
 		const struct store_volume *volume = &v[l->next++];
 
@@ -255,30 +304,45 @@ bool view_volume_list(struct api *api, struct listing *l)
 			return false;
 	}
 	l->next = 0;
-	pack_end(&l->p);
 	return true;
 }
+
+static const struct result_key volume_list_keys[] = {
+	{"volumes", RESULT_OBJECT | AS_STREAM, .of = &volume_status_result},
+	{0},
+};
+const struct result volume_list_result = {"VolumeStatusList", volume_list_keys};
 
 bool view_volumes(struct api *api, struct listing *l)
 {
-	if (l->next == 0)
-		pack_map(&l->p);
-	if (!view_volume_list(api, l))
-		return false;
-	pack_end(&l->p);
-	return true;
+	if (l->position == 0)
+		(void)result_pack_until(&l->p, &volume_list_result, nullptr, &l->position);
+	return view_volume_items(api, l) && result_pack_until(&l->p, &volume_list_result, nullptr, &l->position);
 }
+
+/* It costs a query, so lists do not have it. */
+static void put_newest_backup(const void *row, struct result_out *out)
+{
+	const struct volume_row *r = row;
+
+	result_put_time(out, outdated_newest_backup(r->api, r->v));
+}
+
+static const struct result_key volume_details_keys[] = {
+	{"volume", RESULT_OBJECT, .of = &volume_status_result},
+	{"newest_backup", RESULT_TIME | OR_NULL, .put = put_newest_backup},
+	{0},
+};
+const struct result volume_details_result = {"VolumeDetails", volume_details_keys};
 
 bool view_volume(struct api *api, struct pack *p, const char *name)
 {
+	struct volume_row row;
 	struct store_volume v;
 
 	if (!store_volume(api->store, name, &v))
 		return false;
-	pack_map(p);
-	pack_key(p, "volume");
-	pack_volume(api, p, &v);
-	pack_backup(api, p, &v);
-	pack_end(p);
+	describe_volume(api, &v, &row);
+	result_pack(p, &volume_details_result, &row);
 	return true;
 }

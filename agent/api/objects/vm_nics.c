@@ -4,19 +4,18 @@
 
 #include "agent/api/objects/effects.h"
 #include "agent/api/vms/networks.h"
+#include "agent/api/objects/views.h"
 
 #include <string.h>
 
-void vm_nics_pack_macs(struct api *api, const char *vm, struct pack *p)
+void vm_nics_put_macs(const void *row, struct result_out *out)
 {
+	const struct shown_vm *s = row;
 	struct hypervisor_cards nics;
 
-	cards_on(api->store, vm, api->name, &nics);
-	pack_key(p, "macs");
-	pack_array(p);
+	cards_on(s->api->store, s->vm->spec.name, s->api->name, &nics);
 	for (size_t i = 0; i < nics.n; i++)
-		pack_str(p, nics.v[i].mac);
-	pack_end(p);
+		result_put_text(out, nics.v[i].mac);
 }
 
 static bool is_attached(struct api *api, const char *vm, const char *network)

@@ -5,8 +5,8 @@
 
 #include "agent/api/requests/methods.h"
 
-/* Pack `macs`, in the order of the VM's `networks`, into an open map. */
-void vm_nics_pack_macs(struct api *api, const char *vm, struct pack *p);
+/* Put the MAC addresses of the struct shown_vm @row. */
+void vm_nics_put_macs(const void *row, struct result_out *out);
 
 /* Add an effect for each network that @doc adds to the existing @vm, and that leaves it no second node. */
 void vm_nics_add_effects(struct api *api, const char *vm, const struct msgpack_object *doc, struct buf *effects);

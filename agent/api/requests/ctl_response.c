@@ -104,7 +104,7 @@ void ctl_succeed(struct request *r, const struct buf *result)
 	struct pack p = {.out = &r->response};
 
 	if (r->method)
-		results_audit(r->method, result);
+		results_audit(r->method, r->params, result);
 	pack_array(&p);
 	pack_u64(&p, 1);
 	pack_u64(&p, r->msgid);

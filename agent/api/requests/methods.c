@@ -82,11 +82,9 @@ static int status(struct api *api, const struct msgpack_object *params, struct l
 	return 0;
 }
 
-static int node_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+static int node_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	(void)params;
-	(void)e;
-	view_nodes(api, out);
+	result_pack(out, &node_list_result, api);
 	return 0;
 }
 
@@ -355,42 +353,9 @@ static int volume_filled(struct api *api, const struct msgpack_object *params, s
 
 /* ---- images ---- */
 
-static int image_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+static int image_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	(void)params;
-	(void)e;
-	view_images(api, out);
-	return 0;
-}
-
-/* On how many nodes is each of these files? @nodes: how many could have it. */
-static int image_have(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	const struct msgpack_object *digests = unpack_key(params, "digests");
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
-	char digest[DIGEST_BYTES_MAX];
-	uint64_t could = 0, down = 0;
-
-	(void)e;
-	for (size_t i = 0; i < n; i++) {
-		bool is_host = strcmp(nodes[i].role, "witness") != 0;
-
-		could += is_host;
-		down += is_host && node_leads(api->node) && method_node_is_down(api, nodes[i].node);
-	}
-	pack_map(out);
-	pack_kv_u64(out, "nodes", could);
-	pack_kv_u64(out, "nodes_down", down);
-	pack_key(out, "copies");
-	pack_array(out);
-	for (size_t i = 0; i < unpack_count(digests); i++)
-		pack_u64(out,
-			 unpack_str(unpack_at(digests, i), digest, sizeof digest) && apply_file_is_usable(api, digest)
-				 ? (uint64_t)__builtin_popcountll(store_holders(api->store, digest))
-				 : 0);
-	pack_end(out);
-	pack_end(out);
+	result_pack(out, &image_list_result, api);
 	return 0;
 }
 
@@ -465,7 +430,7 @@ static int vm_answers(struct api *api, const struct msgpack_object *params, stru
 
 const struct method core_methods[] = {
 	{"status", METHOD_STATUS, VERB_READ, "cluster", params_status, .list = status, .scope = SCOPE_FILTERED,
-	 .admits_console = true, .route = "GET /v1/status",
+	 .admits_console = true, .route = "GET /v1/status", .result = &cluster_status_result,
 	 .summary = "Read the cluster's health, nodes, VMs and volumes"},
 	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
 	 .scope = SCOPE_FILTERED, .summary = "Describe the methods"},
@@ -481,19 +446,22 @@ const struct method core_methods[] = {
 	{"resource.apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .is_strict = true, .change = apply_resources,
 	 .scope = SCOPE_FILTERED, .result = &apply_result, .summary = "Create or update resources"},
 	{"node.list", METHOD_READ, VERB_READ, "node", .read = node_list, .scope = SCOPE_FILTERED,
-	 .summary = "List the nodes"},
-	{"node.show", METHOD_READ, VERB_READ, "node", params_name, .read = node_show, .summary = "Read a node"},
-	{"vm.list", METHOD_READ, VERB_READ, "vm", .list = vm_list, .scope = SCOPE_FILTERED, .summary = "List the VMs"},
+	 .result = &node_list_result, .summary = "List the nodes"},
+	{"node.show", METHOD_READ, VERB_READ, "node", params_name, .read = node_show, .result = &node_details_result,
+	 .summary = "Read a node"},
+	{"vm.list", METHOD_READ, VERB_READ, "vm", .list = vm_list, .scope = SCOPE_FILTERED, .result = &vm_list_result,
+	 .summary = "List the VMs"},
 	{"get", METHOD_READ, VERB_READ, NULL, params_get, .list = resource_get_yaml, .scope = SCOPE_FILTERED,
 	 .result = &document_list_result, .summary = "Read resources as YAML"},
 	{"vm.show", METHOD_READ, VERB_READ, "vm", params_name, .read = vm_show, .scope = SCOPE_NAMED,
-	 .summary = "Read a VM"},
+	 .result = &vm_details_result, .summary = "Read a VM"},
 	{"volume.list", METHOD_READ, VERB_READ, "volume", .list = volume_list, .scope = SCOPE_FILTERED,
-	 .summary = "List the volumes"},
+	 .result = &volume_list_result, .summary = "List the volumes"},
 	{"volume.show", METHOD_READ, VERB_READ, "volume", params_name, .read = volume_show, .scope = SCOPE_NAMED,
-	 .summary = "Read a volume"},
+	 .result = &volume_details_result, .summary = "Read a volume"},
 	{"volume.verify", METHOD_READ, VERB_OPERATE, "volume", params_verify, .read = volume_verify,
-	 .scope = SCOPE_NAMED, .on_core = true, .summary = "Compare the replicas and repair them"},
+	 .scope = SCOPE_NAMED, .on_core = true, .result = &volume_details_result,
+	 .summary = "Compare the replicas and repair them"},
 	{"volume.attach", METHOD_DERIVED, VERB_WRITE, "volume", params_attach, .is_strict = true, .scope = SCOPE_NAMED,
 	 .change = method_volume_attach, .summary = "Attach the volume to a VM, outside the VM's document"},
 	{"volume.detach", METHOD_DERIVED, VERB_WRITE, "volume", params_detach, .is_strict = true, .scope = SCOPE_NAMED,
@@ -529,7 +497,7 @@ const struct method core_methods[] = {
 	{"project.list", METHOD_READ, VERB_READ, PROJECT_KIND, .is_strict = true, .read = method_project_list,
 	 .scope = SCOPE_FILTERED, .summary = "List the projects, including default, with their usage and quotas"},
 	{"network.list", METHOD_READ, VERB_READ, "network", .read = network_list, .scope = SCOPE_FILTERED,
-	 .summary = "List the networks"},
+	 .result = &network_list_result, .summary = "List the networks"},
 	{"job.list", METHOD_READ, VERB_READ, "job", .is_strict = true, .read = method_job_list, .scope = SCOPE_FILTERED,
 	 .result = &job_list_result, .summary = "List the background jobs"},
 	{"job.show", METHOD_READ, VERB_READ, "job", params_name, .is_strict = true, .read = method_job_show,
@@ -543,9 +511,9 @@ const struct method core_methods[] = {
 	{"image.download", METHOD_CHANGE, VERB_ADMINISTER, "image", params_download, .is_strict = true,
 	 .change = method_image_download, .result = &job_id_result, .summary = "Make the cluster download an image"},
 	{"image.list", METHOD_READ, VERB_READ, "image", .read = image_list, .scope = SCOPE_FILTERED,
-	 .summary = "List the images"},
-	{"image.have", METHOD_READ, VERB_USE, "image", params_have, .read = image_have, .scope = SCOPE_FILTERED,
-	 .summary = "Count the copies of files"},
+	 .result = &image_list_result, .summary = "List the images"},
+	{"image.have", METHOD_READ, VERB_USE, "image", params_have, .read = method_image_have, .scope = SCOPE_FILTERED,
+	 .result = &image_copies_result, .summary = "Count the copies of files"},
 	{"image.rm", METHOD_CHANGE, VERB_DELETE, "image", params_name, .change = image_rm, .scope = SCOPE_FILTERED,
 	 .summary = "Remove an image"},
 	{"image.add", METHOD_CHANGE, VERB_WRITE, "image", .is_internal = true, .change = image_add,
@@ -561,7 +529,7 @@ const struct method core_methods[] = {
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED,
 	 .on_core = true, .summary = "Complete an upload"},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = method_events, .scope = SCOPE_FILTERED,
-	 .summary = "Read the event log"},
+	 .result = &events_result, .summary = "Read the event log"},
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = method_token_create,
 	 .applied = method_token_created, .summary = "Create a join token"},
 	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED,

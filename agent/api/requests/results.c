@@ -74,14 +74,23 @@ static void report_faults(const char *path, const char *method, const struct buf
 		(void)close(fd);
 }
 
+/* Has the client allowed keys to be omitted? */
+static bool is_abridged(const struct msgpack_object *params)
+{
+	bool value = false;
+
+	return (unpack_bool(unpack_key(params, "brief"), &value) && value) ||
+	       (unpack_bool(unpack_key(params, "level_only"), &value) && value);
+}
+
 /* An empty map always passes: it is the response to a repeated change (P4), whose result the state does not keep. */
-void results_audit(const struct method *m, const struct buf *result)
+void results_audit(const struct method *m, const struct msgpack_object *params, const struct buf *result)
 {
 	const char *path = getenv("KEDGE_RESULT_FAULTS");
 	struct buf faults = {0};
 	struct unpack u = {0};
 
-	if (path && result->len > 0 && unpack_open(&u, result->data, result->len) == 0 &&
+	if (path && !is_abridged(params) && result->len > 0 && unpack_open(&u, result->data, result->len) == 0 &&
 	    (!unpack_is_map(u.root) || unpack_count(u.root) > 0)) {
 		const struct msgpack_object *resources = unpack_key(u.root, "resources");
 

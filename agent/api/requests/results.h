@@ -10,6 +10,6 @@ void results_describe(struct pack *p);
 
 /* Compare @result, which @m has produced, with its table, and append each contradiction to the file that the variable
  * KEDGE_RESULT_FAULTS names. Without the variable, which tests set, it does nothing. */
-void results_audit(const struct method *m, const struct buf *result);
+void results_audit(const struct method *m, const struct msgpack_object *params, const struct buf *result);
 
 #endif

@@ -90,14 +90,6 @@ bool scope_shows_alert(struct api *api, const struct principal *who, const struc
 	       scope_shows(api, who, code->object_kind, object);
 }
 
-void scope_pack_project(struct api *api, const char *kind, const char *name, struct pack *p)
-{
-	char project[NAME_BYTES_MAX];
-
-	(void)store_project_of(api->store, kind, name, project);
-	pack_kv_str(p, "project", project[0] ? project : NULL);
-}
-
 const char *scope_name_vm(struct api *api, const char *project, const char *vm, char ret[SCOPE_VM_TEXT_BYTES])
 {
 	char owner[NAME_BYTES_MAX];

@@ -41,9 +41,6 @@ const char *scope_own_project(const struct principal *who);
 /* What the following bodies of @c create belongs to @project. Does nothing for "". */
 void scope_enter(const char *project, struct change *c);
 
-/* "project": the object's owner or nil, inside a map. */
-void scope_pack_project(struct api *api, const char *kind, const char *name, struct pack *p);
-
 /* For a message about an object of @project: "VM 'NAME'", unless that VM belongs to another project. */
 #define SCOPE_VM_TEXT_BYTES (NAME_BYTES_MAX + 8)
 const char *scope_name_vm(struct api *api, const char *project, const char *vm, char ret[SCOPE_VM_TEXT_BYTES]);

@@ -14,6 +14,7 @@
 #include "proto/resource/resource.h"
 #include "store/vms/attachments.h"
 #include "store/vms/condition.h"
+#include "agent/api/objects/views.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -353,46 +354,54 @@ static bool is_plugged(const struct peer_wait *report, const struct store_volume
 	return v->disk == VM_ATTACHED_DISK && strstr(report->plugged, tag);
 }
 
-static void pack_fields(struct api *api, const struct store_volume *v, const struct attachment *a, struct pack *p)
-{
-	const struct peer_wait report = report_of(api, node_find_vm(api->node, v->vm));
+struct attachment_row {
+	const char *volume;
+	struct attachment stored;
 	char serial[DISK_SERIAL_BYTES];
+	bool is_plugged;
+};
 
-	attachment_serial(v->name, serial);
-	pack_kv_str(p, "owner", a->owner);
-	pack_kv_str(p, "serial", serial);
-	pack_kv_bool(p, "plugged", is_plugged(&report, v, a));
+#define S struct attachment_row
+static const struct result_key attachment_keys[] = {
+	{"owner", RESULT_STRING, FROM(stored.owner)},
+	{"serial", RESULT_STRING, FROM(serial)},
+	{"plugged", RESULT_BOOLEAN, FROM(is_plugged), .help = "the running QEMU has the disk"},
+	{0},
+};
+#undef S
+const struct result attachment_result = {"Attachment", attachment_keys};
+
+#define S struct attachment_row
+static const struct result_key vm_attachment_keys[] = {
+	{"volume", RESULT_STRING, FROM(volume)},
+	{"", RESULT_KEYS, .of = &attachment_result},
+	{0},
+};
+#undef S
+const struct result vm_attachment_result = {"VmAttachment", vm_attachment_keys};
+
+bool attachment_put(struct api *api, const struct store_volume *v, struct result_out *out)
+{
+	struct attachment_row row = {.volume = v->name};
+	struct peer_wait report;
+
+	if (!store_attachment(api->store, v, &row.stored))
+		return false;
+	report = report_of(api, node_find_vm(api->node, v->vm));
+	attachment_serial(v->name, row.serial);
+	row.is_plugged = is_plugged(&report, v, &row.stored);
+	result_put_row(out, &row);
+	return true;
 }
 
-void attachment_pack(struct api *api, const struct store_volume *v, struct pack *p)
+void attachments_put(const void *row, struct result_out *out)
 {
-	struct attachment a;
+	const struct shown_vm *s = row;
+	size_t n, i = 0;
+	const struct store_volume *v = node_attached(s->api->node, s->vm, &n);
 
-	if (!store_attachment(api->store, v, &a))
-		return;
-	pack_key(p, "attachment");
-	pack_map(p);
-	pack_fields(api, v, &a, p);
-	pack_end(p);
-}
-
-void attachments_pack(struct api *api, const struct store_vm *vm, struct pack *p)
-{
-	size_t n;
-	const struct store_volume *v = node_attached(api->node, vm, &n);
-	struct attachment a;
-
-	if (n == 0)
-		return;
-	pack_key(p, "attachments");
-	pack_array(p);
-	for (size_t i = 0; i < n && store_attachment(api->store, &v[i], &a); i++) {
-		pack_map(p);
-		pack_kv_str(p, "volume", v[i].name);
-		pack_fields(api, &v[i], &a, p);
-		pack_end(p);
-	}
-	pack_end(p);
+	while (i < n && attachment_put(s->api, &v[i], out))
+		i++;
 }
 
 void attachments_add_live(struct api *api, const struct store_vm *vm, struct buf *ret)

@@ -20,11 +20,13 @@ int method_volume_detach(struct api *api, const struct msgpack_object *params, s
 [[nodiscard]] int attachments_check_serials(struct api *api, const struct msgpack_object *disks, const char *vm,
 					    const char *where, struct err *e);
 
-/* Into an open map: `attachment` for a volume, and `attachments` for a VM. Nothing if there is none. */
-void attachment_pack(struct api *api, const struct store_volume *v, struct pack *p);
-void attachments_pack(struct api *api, const struct store_vm *vm, struct pack *p);
+/* Put the attachment of @v as a row of these results. False: it has none. */
+extern const struct result attachment_result, vm_attachment_result;
+bool attachment_put(struct api *api, const struct store_volume *v, struct result_out *out);
+/* Put those of the struct shown_vm @row. */
+void attachments_put(const void *row, struct result_out *out);
 
-/* Append what attachments_pack() shows and the store does not hold. */
+/* Append what attachments_put() shows and the store does not hold. */
 void attachments_add_live(struct api *api, const struct store_vm *vm, struct buf *ret);
 
 /* Let @r wait while a guest that should have the attached volume @v lacks it. */

@@ -6,6 +6,7 @@
 #include "agent/api/objects/controller.h"
 #include "agent/api/vms/home.h"
 #include "proto/resource/resource.h"
+#include "agent/api/objects/views.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -108,18 +109,6 @@ int method_vm_move(struct api *api, const struct msgpack_object *params, struct 
 	return 0;
 }
 
-int method_vm_moving(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	char name[NAME_BYTES_MAX] = "";
-	struct store_vm vm;
-
-	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
-	if (!store_vm(api->store, name, &vm))
-		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found", name);
-	migration_pack(api, &vm, out);
-	return 0;
-}
-
 int method_vm_cancel_move(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct store_vm *vm = find_vm(api, params, e);
@@ -193,40 +182,68 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-static void pack_node_name(struct api *api, struct pack *p, const char *key, node_id_t node)
-{
-	struct store_node row;
-
-	pack_kv_str(p, key, store_node(api->store, node, &row) ? row.name : NULL);
-}
-
-static void pack_ms(struct pack *p, const char *key, bool is_known, usec_t duration)
-{
-	pack_key(p, key);
-	if (is_known)
-		pack_u64(p, duration / USEC_PER_MS);
-	else
-		pack_nil(p);
-}
-
-void migration_pack(struct api *api, const struct store_vm *vm, struct pack *p)
-{
-	const struct store_migration *m = &vm->migration;
+struct migration_row {
+	const struct store_migration *stored;
+	struct store_node rooms[2];
+	const char *from, *to, *state;
 	uint32_t percent;
-	const char *state = node_migration_status(api->node, vm, &percent);
+	bool is_done, has_ended;
+	uint64_t pause_ms, duration_ms;
+};
 
-	if (!state) {
-		pack_nil(p);
-		return;
-	}
-	pack_map(p);
-	pack_kv_u64(p, "id", m->id);
-	pack_node_name(api, p, "from", m->source);
-	pack_node_name(api, p, "to", m->target);
-	pack_kv_str(p, "state", state);
-	pack_kv_u64(p, "percent", percent);
-	pack_kv_str(p, "reason", m->reason[0] ? m->reason : NULL);
-	pack_ms(p, "pause_ms", m->state == MIGRATION_DONE, m->pause);
-	pack_ms(p, "duration_ms", m->ended >= m->started, m->ended - m->started);
-	pack_end(p);
+#define S struct migration_row
+static const struct result_key migration_keys[] = {
+	{"id", RESULT_INTEGER, VIA(stored, id)},
+	{"from", RESULT_STRING | OR_NULL, FROM(from)},
+	{"to", RESULT_STRING | OR_NULL, FROM(to)},
+	{"state", RESULT_STRING, FROM(state), .values = "syncing|queued|copying|switching|done|failed"},
+	{"percent", RESULT_INTEGER, FROM(percent), .help = "of the replicas while syncing, and then of the memory"},
+	{"reason", RESULT_STRING | OR_NULL, VIA(stored, reason)},
+	{"pause_ms", RESULT_INTEGER, FROM(pause_ms), KNOWN(is_done)},
+	{"duration_ms", RESULT_INTEGER, FROM(duration_ms), KNOWN(has_ended)},
+	{0},
+};
+#undef S
+const struct result migration_result = {"Migration", migration_keys};
+
+/* False: @vm has never migrated. */
+static bool describe_migration(struct api *api, const struct store_vm *vm, struct migration_row *r)
+{
+	const struct store_migration *m = r->stored = &vm->migration;
+
+	r->state = node_migration_status(api->node, vm, &r->percent);
+	if (!r->state)
+		return false;
+	r->from = view_node_name(api, m->source, &r->rooms[0]);
+	r->to = view_node_name(api, m->target, &r->rooms[1]);
+	r->is_done = m->state == MIGRATION_DONE;
+	r->has_ended = m->ended >= m->started;
+	r->pause_ms = m->pause / USEC_PER_MS;
+	r->duration_ms = (m->ended - m->started) / USEC_PER_MS;
+	return true;
+}
+
+void migration_put(const void *row, struct result_out *out)
+{
+	const struct shown_vm *s = row;
+	struct migration_row r;
+
+	if (describe_migration(s->api, s->vm, &r))
+		result_put_row(out, &r);
+}
+
+int method_vm_moving(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	struct migration_row row;
+	struct store_vm vm;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	if (!store_vm(api->store, name, &vm))
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found", name);
+	if (describe_migration(api, &vm, &row))
+		result_pack(out, &migration_result, &row);
+	else
+		pack_nil(out);
+	return 0;
 }

@@ -8,86 +8,110 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void pack_node(struct api *api, const char *network, const struct store_node *node, struct pack *p)
-{
-	struct node_peer_status status;
+struct network_on_node {
+	const char *node, *problem;
 	struct lan_network place;
-	char problem[REASON_BYTES_MAX];
+};
 
-	node_peer_status(api->node, node->node, &status);
-	node_network_problem(api->node, node->node, network, problem);
-	pack_map(p);
-	pack_kv_str(p, "node", node->name);
-	if (!network_on(api->store, network, node->name, &place))
-		place = (struct lan_network){0};
-	pack_kv_str(p, "device", place.card[0] ? place.card : NULL);
-	pack_key(p, "vlan");
-	if (place.vlan)
-		pack_u64(p, place.vlan);
-	else
-		pack_nil(p);
-	pack_kv_str(p, "problem", problem[0] ? problem : status.heard ? NULL : "not reported yet");
-	pack_end(p);
-}
+#define S struct network_on_node
+static const struct result_key network_on_node_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"device", RESULT_STRING | OR_NULL, FROM(place.card), .help = "the host's interface"},
+	{"vlan", RESULT_INTEGER | OR_NULL, FROM(place.vlan)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
+	{0},
+};
+#undef S
+static const struct result network_on_node_result = {"NetworkOnNode", network_on_node_keys};
 
-static void pack_network(struct api *api, const char *network, const struct store_node *nodes, size_t n, struct pack *p)
+struct network_row {
+	struct api *api;
+	const char *name;
+	char project[NAME_BYTES_MAX];
+};
+
+static void put_nodes(const void *row, struct result_out *out)
 {
-	char (*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
-	size_t n_vms = store_network_vms(api->store, network, vms, VMS_MAX);
-
-	pack_map(p);
-	pack_kv_str(p, "name", network);
-	scope_pack_project(api, "network", network, p);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(nodes[i].role, "witness") != 0)
-			pack_node(api, network, &nodes[i], p);
-	pack_end(p);
-	pack_key(p, "vms");
-	pack_array(p);
-	for (size_t i = 0; i < n_vms; i++)
-		if (scope_shows(api, api->caller, "vm", vms[i]))
-			pack_str(p, vms[i]);
-	pack_end(p);
-	spec_show(api, &network_kind, network, p);
-	pack_end(p);
-	free(vms);
-}
-
-int network_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	char names[NETWORKS_MAX][NAME_BYTES_MAX];
+	const struct network_row *r = row;
 	struct store_node nodes[NODES_MAX];
-	size_t n = store_networks(api->store, names, NETWORKS_MAX), n_nodes;
 
-	(void)params;
-	(void)e;
-	n_nodes = store_nodes(api->store, nodes, NODES_MAX);
-	pack_map(out);
-	pack_key(out, "networks");
-	pack_array(out);
-	if (scope_shows(api, api->caller, "network", LAN))
-		pack_network(api, LAN, nodes, n_nodes, out);
-	for (size_t i = 0; i < n; i++)
-		if (scope_shows(api, api->caller, "network", names[i]))
-			pack_network(api, names[i], nodes, n_nodes, out);
-	pack_end(out);
-	pack_end(out);
-	return 0;
+	for (size_t i = 0, n = store_hosts(r->api->store, nodes, NODES_MAX); i < n; i++) {
+		struct network_on_node on = {.node = nodes[i].name};
+		struct node_peer_status status;
+		char problem[REASON_BYTES_MAX];
+
+		node_peer_status(r->api->node, nodes[i].node, &status);
+		node_network_problem(r->api->node, nodes[i].node, r->name, problem);
+		on.problem = problem[0] || status.heard ? problem : "not reported yet";
+		if (!network_on(r->api->store, r->name, on.node, &on.place))
+			on.place = (struct lan_network){0};
+		result_put_row(out, &on);
+	}
 }
+
+static const struct result_key network_status_keys[] = {
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &network_on_node_result},
+	{0},
+};
+const struct result network_status_result = {"NetworkStatus", network_status_keys};
 
 void network_pack_status(struct api *api, const char *network, struct pack *p)
 {
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	result_pack(p, &network_status_result, &(struct network_row){.api = api, .name = network});
+}
 
-	pack_map(p);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(nodes[i].role, "witness") != 0)
-			pack_node(api, network, &nodes[i], p);
-	pack_end(p);
-	pack_end(p);
+static void put_vms(const void *row, struct result_out *out)
+{
+	const struct network_row *r = row;
+	char (*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
+
+	for (size_t i = 0, n = store_network_vms(r->api->store, r->name, vms, VMS_MAX); i < n; i++)
+		if (scope_shows(r->api, r->api->caller, "vm", vms[i]))
+			result_put_text(out, vms[i]);
+	free(vms);
+}
+
+static void put_fields(const void *row, struct result_out *out)
+{
+	const struct network_row *r = row;
+
+	spec_put(r->api, &network_kind, r->name, out);
+}
+
+#define S struct network_row
+static const struct result_key overview_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"project", RESULT_STRING | OR_NULL, FROM(project)},
+	{"", RESULT_KEYS, .of = &network_status_result},
+	{"vms", RESULT_STRING | AS_LIST, .put = put_vms},
+	{"", RESULT_KEYS, .put = put_fields, .kind = "network"},
+	{0},
+};
+#undef S
+static const struct result overview_result = {"NetworkOverview", overview_keys};
+
+static void put_networks(const void *row, struct result_out *out)
+{
+	struct api *api = (struct api *)row;
+	char names[1 + NETWORKS_MAX][NAME_BYTES_MAX] = {LAN};
+
+	for (size_t i = 0, n = 1 + store_networks(api->store, names + 1, NETWORKS_MAX); i < n; i++) {
+		struct network_row network = {.api = api, .name = names[i]};
+
+		(void)store_project_of(api->store, "network", names[i], network.project);
+		if (scope_shows(api, api->caller, "network", names[i]))
+			result_put_row(out, &network);
+	}
+}
+
+static const struct result_key network_list_keys[] = {
+	{"networks", RESULT_OBJECT | AS_LIST, .put = put_networks, .of = &overview_result, .help = "lan is first"},
+	{0},
+};
+const struct result network_list_result = {"NetworkOverviewList", network_list_keys};
+
+int network_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
+{
+	result_pack(out, &network_list_result, api);
+	return 0;
 }

@@ -521,4 +521,5 @@ const struct kind_ops network_ops = {
 	.limit = NETWORKS_MAX,
 	.validate = validate,
 	.status = network_pack_status,
+	.status_result = &network_status_result,
 };

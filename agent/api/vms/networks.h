@@ -12,6 +12,8 @@ struct network_spec;
 
 #define LAN "lan" /* the network of the node's own card: it needs no definition */
 
+extern const struct result network_list_result, network_status_result;
+
 /* A method_read. */
 int network_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* The `status` of the kind. */

@@ -29,18 +29,6 @@ static const char *name_of(struct api *api, node_id_t node)
 	return node ? node_profile(api->node, node)->name : NULL;
 }
 
-void placement_pack_profile(struct api *api, const struct store_node *node, struct pack *p)
-{
-	const struct node_profile_spec *profile = node_profile(api->node, node->node);
-
-	pack_kv_str(p, "zone", profile ? profile->zone : node->zone);
-	pack_key(p, "labels");
-	pack_map(p);
-	for (size_t i = 0; profile && i < profile->n_labels; i++)
-		pack_kv_str(p, profile->labels[i].name, profile->labels[i].text);
-	pack_end(p);
-}
-
 static const struct scheduler_view *leader_view(struct api *api, struct err *e)
 {
 	if (node_leads(api->node))

@@ -26,9 +26,6 @@ int method_capacity_simulate(struct api *api, const struct msgpack_object *param
 	 .summary = "Predict a failure of nodes or zones"}
 /* clang-format on */
 
-/* "zone" and "labels", inside a map. */
-void placement_pack_profile(struct api *api, const struct store_node *node, struct pack *p);
-
 /* ---- placement_admission.c ---- */
 
 /* Refuse the proposals, or accept them; then @ret_warning gets a terminated text, which may be empty.

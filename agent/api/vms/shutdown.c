@@ -4,6 +4,7 @@
 
 #include "agent/node/shutdown.h"
 #include "store/vms/shutdown.h"
+#include "agent/api/objects/views.h"
 
 int shutdown_plan_timeout(const struct msgpack_object *params, struct change *c, struct err *e)
 {
@@ -51,10 +52,30 @@ int shutdown_check_fenced(struct api *api, const struct msgpack_object *params, 
 	return err_set(e, PROTO_E_CONFLICT, "VM '%s' is not fenced, or can fail over; it was not restarted", vm);
 }
 
-void shutdown_pack(struct api *api, const struct store_vm *vm, struct pack *p)
+struct shutdown_row {
+	bool is_stopping, was_forced;
+	uint64_t timeout_sec;
+};
+
+#define S struct shutdown_row
+static const struct result_key shutdown_keys[] = {
+	{"shutdown_timeout_sec", RESULT_INTEGER, FROM(timeout_sec), WHEN(is_stopping),
+	 .help = "while it shuts down; not in lists"},
+	{"forced_off", RESULT_BOOLEAN | OR_ABSENT, FROM(was_forced),
+	 .help = "its last shutdown timed out; not in lists"},
+	{0},
+};
+#undef S
+const struct result shutdown_result = {"VmShutdown", shutdown_keys};
+
+void shutdown_put(const void *row, struct result_out *out)
 {
-	if (vm->owner && (!vm->spec.run || vm->end_gen >= vm->gen))
-		pack_kv_u64(p, "shutdown_timeout_sec", node_shutdown_timeout(api->node, vm->spec.name) / USEC_PER_SEC);
-	else if (store_vm_shutdown(api->store, vm->spec.name).was_forced)
-		pack_kv_bool(p, "forced_off", true);
+	const struct shown_vm *s = row;
+	struct shutdown_row r = {.is_stopping = s->vm->owner && (!s->vm->spec.run || s->vm->end_gen >= s->vm->gen)};
+
+	if (r.is_stopping)
+		r.timeout_sec = node_shutdown_timeout(s->api->node, s->vm->spec.name) / USEC_PER_SEC;
+	else
+		r.was_forced = store_vm_shutdown(s->api->store, s->vm->spec.name).was_forced;
+	result_put_row(out, &r);
 }

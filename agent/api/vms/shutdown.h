@@ -11,7 +11,8 @@ extern const struct param params_stop[];
 int shutdown_plan_timeout(const struct msgpack_object *params, struct change *c, struct err *e);
 /* Check the parameter if_fenced of a restart of @vm. 0 or a PROTO_E_*. */
 int shutdown_check_fenced(struct api *api, const struct msgpack_object *params, const char *vm, struct err *e);
-/* Into an open map: shutdown_timeout_sec while @vm is stopping, and forced_off afterwards. */
-void shutdown_pack(struct api *api, const struct store_vm *vm, struct pack *p);
+/* Put the row of shutdown_result for the struct shown_vm @row. */
+extern const struct result shutdown_result;
+void shutdown_put(const void *row, struct result_out *out);
 
 #endif

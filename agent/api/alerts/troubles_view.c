@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The alerts, the silences and the failure tolerance in the cluster's status. */
+#include "agent/api/alerts/silences.h"
+#include "agent/api/requests/scope.h"
+#include "agent/api/standby/promise.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct alert_row {
+	const struct trouble *trouble;
+	const struct store_alert *cause;
+	const struct silence *silence;
+	const char *code, *severity, *cause_code, *symptom_of;
+	usec_t since;
+};
+
+#define S struct alert_row
+static const struct result_key cause_keys[] = {
+	{"code", RESULT_STRING, FROM(cause_code)},
+	{"object", RESULT_STRING, VIA(cause, object)},
+	{0},
+};
+#undef S
+static const struct result cause_result = {"Cause", cause_keys};
+
+#define S struct alert_row
+static const struct result_key alert_keys[] = {
+	{"code", RESULT_STRING, FROM(code)},
+	{"severity", RESULT_STRING, FROM(severity), .values = "warning|critical"},
+	{"object", RESULT_STRING, VIA(trouble, object)},
+	{"text", RESULT_STRING, VIA(trouble, text)},
+	{"since", RESULT_TIME | OR_NULL, FROM(since)},
+	{"remedy", RESULT_STRING | OR_NULL, VIA(trouble, remedy)},
+	{"caused_by", RESULT_OBJECT, WHEN(cause), .of = &cause_result, .help = "the alert from which this one follows"},
+	{"symptom_of", RESULT_STRING | OR_ABSENT, FROM(symptom_of),
+	 .help = "the code of the alert that reports the same fault of this object"},
+	{"silence", RESULT_OBJECT | OR_ABSENT, BEHIND(silence), .of = &silence_result},
+	{0},
+};
+#undef S
+static const struct result alert_result = {"Alert", alert_keys};
+
+struct troubles {
+	struct api *api;
+	struct trouble *v;
+	struct store_alert *known;
+	size_t n, n_known;
+	struct silences silences;
+	bool has_tables, survives;
+	const char *failover; /* NULL: not known */
+	char may_fail[NODE_TOLERANCE_BYTES];
+};
+
+static void put_problems(const void *row, struct result_out *out)
+{
+	const struct troubles *all = row;
+
+	for (size_t i = 0; i < all->n; i++)
+		result_put_text(out, all->v[i].text);
+}
+
+static void put_alert(const struct troubles *all, const struct trouble *t, const struct store_alert *cause,
+		      struct result_out *out)
+{
+	struct alert_row row = {
+		.trouble = t,
+		.cause = cause,
+		.silence = store_silence_of(&all->silences, t->key, silence_severity(t, all->known, all->n_known)),
+		.code = t->code->code,
+		.severity = t->severity == ALERT_CRITICAL ? "critical" : "warning",
+		.cause_code = cause ? alert_code_of_key(cause->key)->code : nullptr};
+
+	for (size_t i = 0; i < all->n_known; i++)
+		if (strcmp(all->known[i].key, t->key) == 0)
+			row.since = all->known[i].since;
+	if (cause && strcmp(t->object, cause->object) == 0 && !t->object_kind)
+		row.symptom_of = row.cause_code;
+	result_put_row(out, &row);
+}
+
+static void put_alerts(const void *row, struct result_out *out)
+{
+	const struct troubles *all = row;
+	struct store_alert *shown = troubles_as_recorded(all->v, all->n);
+
+	for (size_t i = 0; i < all->n; i++)
+		put_alert(all, &all->v[i],
+			  all->has_tables ? alert_find_cause(all->api, &shown[i], shown, all->n) : nullptr, out);
+	free(shown);
+}
+
+static void put_silences(const void *row, struct result_out *out)
+{
+	const struct troubles *all = row;
+
+	silences_put(all->api, &all->silences, out);
+}
+
+#define S struct troubles
+static const struct result_key troubles_keys[] = {
+	{"problems", RESULT_STRING | AS_LIST, .put = put_problems, .help = "the texts of the alerts"},
+	{"alerts", RESULT_OBJECT | AS_LIST, .put = put_alerts, .of = &alert_result},
+	{"silences", RESULT_OBJECT | AS_LIST | OR_ABSENT, .put = put_silences, .of = &silence_result},
+	{"survives_node_failure", RESULT_BOOLEAN, FROM(survives), WHEN(failover),
+	 .help = "false only if `failover` is no"},
+	{"failover", RESULT_STRING | OR_NULL | MAY_LACK, FROM(failover), .values = "yes|unverified|no",
+	 .help = "whether all VMs can fail over; from the leader"},
+	{"may_fail", RESULT_STRING, FROM(may_fail), KNOWN(failover), .help = "the same as a sentence"},
+	{0},
+};
+#undef S
+const struct result troubles_result = {"Troubles", troubles_keys};
+
+void troubles_pack(struct api *api, struct pack *p, bool quorum)
+{
+	struct troubles all = {.api = api,
+			       .known = xcalloc(ALERTS_MAX, sizeof *all.known),
+			       .has_tables = !store_awaits_level(api->store)};
+
+	if (all.has_tables) {
+		all.n_known = store_alerts(api->store, all.known, ALERTS_MAX);
+		all.silences = silences_in_effect(api, all.known, all.n_known);
+	}
+	for (size_t i = 0, found = troubles_find(api, quorum, &all.v); i < found; i++)
+		if (scope_shows_alert(api, api->caller, all.v[i].code, all.v[i].object, all.v[i].project))
+			all.v[all.n++] = all.v[i];
+	if (node_leads(api->node) && all.has_tables && !scope_is_member(api->caller)) {
+		enum promise_answer answer = promise_of_cluster(api, all.may_fail);
+
+		all.survives = answer != PROMISE_NO;
+		all.failover = promise_answer_name(answer);
+	}
+	result_pack_keys(p, &troubles_result, &all);
+	free(all.silences.v);
+	free(all.known);
+	free(all.v);
+}
