@@ -3,6 +3,7 @@
  * hypervisor and no control API, and its store stays empty. The nodes dial it. */
 #include "agent/agent.h"
 #include "agent/link_counts.h"
+#include "proto/result.h"
 
 #include <stdio.h>
 #include <errno.h>
@@ -88,45 +89,66 @@ static size_t count_links(const struct agent *agent)
 	return n;
 }
 
-static void pack_problem(struct pack *p, const char *code, const char *text)
+struct status_row {
+	const char *cluster, *node, *role, *code, *severity, *problem;
+	struct consensus_view raft;
+	uint64_t links;
+	bool is_led;
+};
+
+#define S struct status_row
+static const struct result_key alert_keys[] = {
+	{"code", RESULT_STRING, FROM(code)},
+	{"severity", RESULT_STRING, FROM(severity)},
+	{"text", RESULT_STRING, FROM(problem)},
+	{0},
+};
+#undef S
+static const struct result alert_result = {"WitnessAlert", alert_keys};
+
+static void put_problem(const void *row, struct result_out *out)
 {
-	pack_key(p, "problems");
-	pack_array(p);
-	if (text)
-		pack_str(p, text);
-	pack_end(p);
-	pack_key(p, "alerts");
-	pack_array(p);
-	if (text) {
-		pack_map(p);
-		pack_kv_str(p, "code", code);
-		pack_kv_str(p, "severity", "critical");
-		pack_kv_str(p, "text", text);
-		pack_end(p);
-	}
-	pack_end(p);
+	const struct status_row *r = row;
+
+	result_put_text(out, r->problem);
 }
+
+static void put_alert(const void *row, struct result_out *out)
+{
+	const struct status_row *r = row;
+
+	result_put_row(out, r->problem ? r : nullptr);
+}
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"id", RESULT_STRING, FROM(cluster)},
+	{"node", RESULT_STRING, FROM(node)},
+	{"role", RESULT_STRING, FROM(role)},
+	{"quorum", RESULT_BOOLEAN, FROM(is_led)},
+	{"term", RESULT_INTEGER, FROM(raft.term)},
+	{"applied", RESULT_INTEGER, FROM(raft.applied)},
+	{"links", RESULT_INTEGER, FROM(links)},
+	{"problems", RESULT_STRING | AS_LIST, .put = put_problem},
+	{"alerts", RESULT_OBJECT | AS_LIST, .put = put_alert, .of = &alert_result},
+	{0},
+};
+#undef S
+static const struct result status_result = {"WitnessStatus", status_keys};
 
 static void pack_status(struct agent *agent, struct pack *p)
 {
-	struct consensus_view raft;
-	bool is_led;
+	struct status_row r = {
+		agent->config.cluster, agent->config.name,         "witness", "node-rejected", "critical",
+		out_problem(agent),    .links = count_links(agent)};
 
-	consensus_view(agent->consensus, &raft);
-	is_led = raft.leader && net_peer_is_up(agent->net, raft.leader);
-	pack_map(p);
-	pack_kv_str(p, "id", agent->config.cluster);
-	pack_kv_str(p, "node", agent->config.name);
-	pack_kv_str(p, "role", "witness");
-	pack_kv_bool(p, "quorum", is_led);
-	pack_kv_u64(p, "term", raft.term);
-	pack_kv_u64(p, "applied", raft.applied);
-	pack_kv_u64(p, "links", count_links(agent));
-	if (out_problem(agent))
-		pack_problem(p, "node-rejected", out_problem(agent));
-	else
-		pack_problem(p, "no-quorum", is_led ? NULL : "no leader is connected to this witness");
-	pack_end(p);
+	consensus_view(agent->consensus, &r.raft);
+	r.is_led = r.raft.leader && net_peer_is_up(agent->net, r.raft.leader);
+	if (!r.problem && !r.is_led) {
+		r.code = "no-quorum";
+		r.problem = "no leader is connected to this witness";
+	}
+	result_pack(p, &status_result, &r);
 }
 
 static void answer(struct agent *agent, struct net_conn *conn, const struct msgpack_object *request)

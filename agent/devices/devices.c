@@ -3,6 +3,7 @@
 #include "agent/devices/devices.h"
 
 #include "agent/devices/inventory.h"
+#include "proto/result.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -81,43 +82,56 @@ static void resolve(struct devices *d)
 	free(spec);
 }
 
-static const char *or_null(const char *text)
+struct hardware_row {
+	const struct hardware *h;
+	const char *type, *port, *address, *device;
+};
+
+#define S struct hardware_row
+static const struct result_key hardware_keys[] = {
+	{"type", RESULT_STRING, FROM(type), .values = "usb|pci", COLUMN(1, "TYPE")},
+	{"id", RESULT_STRING, VIA(h, id), COLUMN(2, "ID")},
+	{"port", RESULT_STRING | OR_NULL, FROM(port), COLUMN(3, "PORT")},
+	{"address", RESULT_STRING | OR_NULL, FROM(address), COLUMN(4, "ADDRESS")},
+	{"serial", RESULT_STRING | OR_NULL, VIA(h, serial), COLUMN(5, "SERIAL")},
+	{"driver", RESULT_STRING | OR_NULL, VIA(h, driver), COLUMN(6, "DRIVER")},
+	{"iommu_group", RESULT_STRING | OR_NULL, VIA(h, group), COLUMN(7, "GROUP")},
+	{"description", RESULT_STRING | OR_NULL, VIA(h, description), COLUMN(9, "DESCRIPTION")},
+	{"device", RESULT_STRING | OR_NULL, FROM(device), COLUMN(8, "DEVICE"), .help = "the resource that selects it"},
+	{0},
+};
+#undef S
+static const struct result hardware_result = {"HostDevice", hardware_keys};
+
+static void put_hardware(const void *row, struct result_out *out)
 {
-	return text[0] ? text : NULL;
+	const struct devices *d = row;
+
+	for (size_t i = 0; i < d->inventory.n; i++) {
+		const struct hardware *h = &d->inventory.v[i];
+		struct hardware_row r = {.h = h,
+					 .type = h->is_pci ? "pci" : "usb",
+					 .port = h->is_pci ? nullptr : h->location,
+					 .address = h->is_pci ? h->location : nullptr};
+
+		for (size_t k = 0; k < d->n_mapped; k++)
+			if (d->mapped[k].hardware == h)
+				r.device = d->mapped[k].name;
+		result_put_row(out, &r);
+	}
 }
 
-static void pack_hardware(const struct devices *d, const struct hardware *h, struct pack *p)
-{
-	const char *name = NULL;
-
-	for (size_t i = 0; i < d->n_mapped; i++)
-		if (d->mapped[i].hardware && d->mapped[i].hardware == h)
-			name = d->mapped[i].name;
-	pack_map(p);
-	pack_kv_str(p, "type", h->is_pci ? "pci" : "usb");
-	pack_kv_str(p, "id", h->id);
-	pack_kv_str(p, "port", h->is_pci ? NULL : h->location);
-	pack_kv_str(p, "address", h->is_pci ? h->location : NULL);
-	pack_kv_str(p, "serial", or_null(h->serial));
-	pack_kv_str(p, "driver", or_null(h->driver));
-	pack_kv_str(p, "iommu_group", or_null(h->group));
-	pack_kv_str(p, "description", or_null(h->description));
-	pack_kv_str(p, "device", name);
-	pack_end(p);
-}
+static const struct result_key devices_list_keys[] = {
+	{"hardware", RESULT_OBJECT | AS_LIST, .put = put_hardware, .of = &hardware_result},
+	{0},
+};
+const struct result devices_list_result = {"HostDeviceList", devices_list_keys};
 
 static void answer_due(struct devices *d)
 {
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_key(&p, "hardware");
-	pack_array(&p);
-	for (size_t i = 0; i < d->inventory.n; i++)
-		pack_hardware(d, &d->inventory.v[i], &p);
-	pack_end(&p);
-	pack_end(&p);
+	result_encode(&devices_list_result, d, &result);
 	for (size_t i = 0; i < d->n_due; i++)
 		d->config.answer(d->waiters[i], 0, "", &result);
 	d->n_waiters -= d->n_due;

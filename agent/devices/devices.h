@@ -38,4 +38,6 @@ bool devices_load(struct store *store, const char *name, struct device_spec *ret
 void devices_close(struct devices *d);
 struct devices *devices_free(struct devices *d);
 
+extern const struct result devices_list_result;
+
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reading and typing. */
 #include "agent/host/console.h"
+#include "proto/result.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -81,24 +82,45 @@ static uint64_t last_lines(int fd, uint64_t size)
 	return end ? from + (uint64_t)(end - text) + 1 : from;
 }
 
+struct output {
+	uint64_t node, after, modified_ms;
+	const uint8_t *data;
+	size_t n;
+};
+
+static void put_data(const void *row, struct result_out *out)
+{
+	const struct output *o = row;
+
+	result_put_bin(out, o->data, o->n);
+}
+
+#define S struct output
+static const struct result_key console_keys[] = {
+	{"node", RESULT_INTEGER, FROM(node), .help = "the ID of the responding node, for the next request"},
+	{"after", RESULT_INTEGER, FROM(after), .help = "the position for the next request"},
+	{"modified_ms", RESULT_INTEGER, FROM(modified_ms), .help = "the time of the last output, since 1970"},
+	{"data", RESULT_BINARY, .put = put_data, .help = "at most 32 KiB"},
+	{0},
+};
+#undef S
+const struct result console_result = {"ConsoleOutput", console_keys};
+
 static void give(struct console *c, const struct ask *a, int fd)
 {
 	uint8_t *piece = xcalloc(1, PIECE_BYTES);
 	ssize_t n = pread(fd, piece, PIECE_BYTES, (off_t)a->after);
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 	struct stat st = {0};
 
 	if (n < 0)
 		n = 0;
 	(void)fstat(fd, &st);
-	pack_map(&p);
-	pack_kv_u64(&p, "node", a->node);
-	pack_kv_u64(&p, "after", a->after + (uint64_t)n);
-	pack_kv_u64(&p, "modified_ms", (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000);
-	pack_key(&p, "data");
-	pack_bin(&p, piece, (size_t)n);
-	pack_end(&p);
+	result_encode(&console_result,
+		      &(struct output){a->node, a->after + (uint64_t)n,
+				       (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000,
+				       piece, (size_t)n},
+		      &result);
 	c->answer(a->request, 0, "", &result);
 	buf_free(&result);
 	free(piece);

@@ -43,4 +43,6 @@ void console_close(struct console *c);
 /* NULL is allowed; returns NULL. */
 struct console *console_free(struct console *c);
 
+extern const struct result console_result;
+
 #endif

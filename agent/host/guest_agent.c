@@ -3,6 +3,7 @@
 #include "agent/host/guests_internal.h"
 
 #include "proto/proto.h"
+#include "agent/host/guests_results.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -166,19 +167,24 @@ static struct question take(struct guests *g, uint64_t ticket)
 	return (struct question){0};
 }
 
+#define S struct hypervisor_event
+static const struct result_key guests_agent_keys[] = {
+	{"answer", RESULT_STRING, FROM(answer), .help = "the JSON response of the QEMU guest agent"},
+	{0},
+};
+#undef S
+const struct result guests_agent_result = {"GuestAgentAnswer", guests_agent_keys};
+
 void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
 {
 	struct question q = take(g, ev->gen);
 	struct request *r = q.request;
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
 	if (q.cb) {
 		q.cb(q.ctx, ev->answer, ev->code, ev->text);
 	} else if (r && ev->answer && strlen(ev->answer) <= ANSWER_BYTES) {
-		pack_map(&p);
-		pack_kv_str(&p, "answer", ev->answer);
-		pack_end(&p);
+		result_encode(&guests_agent_result, ev, &result);
 		g->answer(r, 0, NULL, &result);
 	} else if (r && ev->answer) {
 		refuse(g, r, PROTO_E_TOO_MANY, ev->vm, "the guest agent's response exceeds 1 MiB");

@@ -6,6 +6,7 @@
 #include "agent/host/guests_internal.h"
 
 #include "proto/proto.h"
+#include "agent/host/guests_results.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -40,16 +41,33 @@ static void refuse(const struct guests *g, struct request *r, int code, const ch
 	g->answer(r, code, text, NULL);
 }
 
+struct output {
+	uint64_t stream;
+	const void *data;
+	size_t n;
+};
+
+static void put_data(const void *row, struct result_out *out)
+{
+	const struct output *o = row;
+
+	result_put_bin(out, o->data, o->n);
+}
+
+#define S struct output
+static const struct result_key guests_screen_keys[] = {
+	{"stream", RESULT_UINT64, FROM(stream)},
+	{"data", RESULT_BINARY, .put = put_data, .help = "from the RFB connection, at most 64 KiB"},
+	{0},
+};
+#undef S
+const struct result guests_screen_result = {"ScreenOutput", guests_screen_keys};
+
 static void respond(const struct screen *s, struct request *r, const void *data, size_t n)
 {
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_kv_u64(&p, "stream", s->id);
-	pack_key(&p, "data");
-	pack_bin(&p, data, n);
-	pack_end(&p);
+	result_encode(&guests_screen_result, &(struct output){s->id, data, n}, &result);
 	s->guests->answer(r, 0, "", &result);
 	buf_free(&result);
 }

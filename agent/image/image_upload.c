@@ -2,6 +2,7 @@
  * What administrators send: piece by piece on one connection, to which it belongs. One piece is written at a time, on a
  * worker; what ends before its end is removed. */
 #include "agent/image/images_internal.h"
+#include "proto/result.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -125,47 +126,78 @@ static void piece_done(struct image_job *j)
 	finish_piece(j, NULL);
 }
 
+static void put_max_zeroes(const void *, struct result_out *out)
+{
+	result_put_u64(out, UPLOAD_ZEROES_MAX);
+}
+
+static const struct result_key upload_begun_keys[] = {
+	{"max_zeroes", RESULT_INTEGER, .put = put_max_zeroes, .help = "the limit of `zeroes` in `upload.data`"},
+	{0},
+};
+const struct result upload_begun_result = {"UploadBegun", upload_begun_keys};
+
 static void open_done(struct image_job *j)
 {
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_kv_u64(&p, "max_zeroes", UPLOAD_ZEROES_MAX);
-	pack_end(&p);
+	result_encode(&upload_begun_result, j, &result);
 	finish_piece(j, &result);
 	buf_free(&result);
 }
 
 /* ---- the end ---- */
 
-static void pack_what(struct pack *p, const struct image_upload *u, uint64_t bytes)
+static void put_bytes(const void *row, struct result_out *out)
 {
-	pack_kv_str(p, "digest", u->digest);
-	pack_kv_u64(p, "bytes", bytes);
-	if (u->name[0]) {
-		pack_kv_str(p, "name", u->name);
-		pack_kv_u64(p, "size", u->info.size);
-		pack_kv_str(p, "format", u->info.format);
-		pack_kv_u64(p, "copies", u->copies);
-		pack_kv_bool(p, "needs_uefi", u->info.needs_uefi);
-	}
-	if (u->name[0] && u->info.is_container) {
-		pack_kv_bool(p, "has_check", u->info.declaration.has_check);
-		pack_kv_str(p, "volumes", u->info.declaration.volumes);
-	}
+	const struct image_upload *u = row;
+
+	result_put_u64(out, image_writer_bytes(u->writer));
 }
+
+#define S struct image_upload
+static const struct result_key image_keys[] = {
+	{"name", RESULT_STRING, FROM(name),
+	 .help = "this key and the following ones, except `node`, only for an image"},
+	{"size", RESULT_INTEGER, FROM(info.size)},
+	{"format", RESULT_STRING, FROM(info.format)},
+	{"copies", RESULT_INTEGER, FROM(copies)},
+	{"needs_uefi", RESULT_BOOLEAN, FROM(info.needs_uefi)},
+	{"has_check", RESULT_BOOLEAN, FROM(info.declaration.has_check), WHEN(info.is_container),
+	 .help = "a container image has a health check"},
+	{"volumes", RESULT_STRING, FROM(info.declaration.volumes), WHEN(info.is_container),
+	 .help = "the paths that it declares"},
+	{0},
+};
+#undef S
+static const struct result image_result = {"UploadedImage", image_keys};
+
+/* These keys are also the parameters of image.add and image.held. */
+#define S struct image_upload
+static const struct result_key file_keys[] = {
+	{"digest", RESULT_STRING, FROM(digest)},
+	{"bytes", RESULT_INTEGER, .put = put_bytes},
+	{"", RESULT_KEYS, WHEN(name), .of = &image_result},
+	{0},
+};
+#undef S
+static const struct result file_result = {"UploadedFile", file_keys};
+
+#define S struct image_upload
+static const struct result_key upload_ended_keys[] = {
+	{"", RESULT_KEYS, .of = &file_result},
+	{"node", RESULT_STRING, VIA(job.im, config.name), .help = "that has the file"},
+	{0},
+};
+#undef S
+const struct result upload_ended_result = {"Upload", upload_ended_keys};
 
 static void logged(void *ctx, const struct reply *reply)
 {
 	struct image_upload *u = ctx;
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_what(&p, u, image_writer_bytes(u->writer));
-	pack_kv_str(&p, "node", u->job.im->config.name);
-	pack_end(&p);
+	result_encode(&upload_ended_result, u, &result);
 	u->busy = false;
 	answer(u->job.im, u, reply->error.code, reply->error.text, &result);
 	buf_free(&result);
@@ -188,7 +220,7 @@ static void end_done(struct image_job *j)
 	}
 	(void)image_arrived(im, u->digest);
 	pack_map(&p);
-	pack_what(&p, u, image_writer_bytes(u->writer));
+	result_pack_keys(&p, &file_result, u);
 	call_pack(&p, ARGS(ARG_U64("node", im->config.self), ARG_IF(u->project[0], ARG_STR("project", u->project)),
 			   ARG_IF(!u->name[0], ARG_BOOL("held", true)), ARG_NEW_SESSION));
 	pack_end(&p);

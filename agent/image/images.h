@@ -83,4 +83,6 @@ void images_close(struct images *im);
 /* NULL is allowed; returns NULL. */
 struct images *images_free(struct images *im);
 
+extern const struct result upload_begun_result, upload_ended_result;
+
 #endif

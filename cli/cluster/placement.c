@@ -3,8 +3,8 @@
 #include "cli/cluster/placement.h"
 
 #include "cli/feature.h"
-#include "cli/arguments/size.h"
 #include "cli/output/wording.h"
+#include "cli/output/result_table.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -39,14 +39,6 @@ void table_text_cell(struct table *t, const struct msgpack_object *row, const ch
 	table_cell(t, "%s", text_of(row, key, text, sizeof text)[0] ? text : "-");
 }
 
-static void size_cell(struct table *t, const struct msgpack_object *row, const char *key)
-{
-	char size[32];
-
-	size_format(number_of(row, key), size, sizeof size);
-	table_cell(t, "%s", size);
-}
-
 static void print_if_set(const char *prefix, const struct msgpack_object *map, const char *key)
 {
 	char text[CELL_BYTES];
@@ -64,9 +56,7 @@ static bool failover_is(const struct msgpack_object *map, const char *answer)
 
 static void print_explanation(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"NODE", "ZONE", "ELIGIBLE", "REASON"};
-	const struct msgpack_object *failover = unpack_key(result, "failover"), *node;
-	struct table t;
+	const struct msgpack_object *failover = unpack_key(result, "failover");
 
 	print_if_set("VM ", result, "name");
 	print_if_set(" is ", result, "state");
@@ -76,14 +66,7 @@ static void print_explanation(const struct msgpack_object *result)
 	print_if_set(" on ", failover, "to");
 	print_if_set(failover_is(failover, "unverified") ? ", but " : ": ", failover, "reason");
 	(void)printf(".\n\n");
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
-		table_text_cell(&t, node, "name");
-		table_text_cell(&t, node, "zone");
-		table_cell(&t, "%s", flag_of(node, "eligible") ? "yes" : "no");
-		table_text_cell(&t, node, "reason");
-	}
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){.key = "nodes", .result = "NodeVerdict"}, result);
 }
 
 int command_vm_explain(const struct args *args, struct err *e)
@@ -108,50 +91,30 @@ static void failure_cell(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "%s", failover_is(failure, "unverified") ? "not verified yet" : "tolerated");
 }
 
-static void print_zones(const struct msgpack_object *zones)
+static void add_capacity_cell(struct table *t, const char *key, const struct msgpack_object *row)
 {
-	static const char *const titles[] = {"ZONE", "IF IT FAILS"};
-	struct table t;
-
-	if (unpack_count(zones) == 0)
-		return;
-	(void)printf("\n");
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(zones); i++) {
-		table_text_cell(&t, unpack_at(zones, i), "name");
-		failure_cell(&t, unpack_at(zones, i));
-	}
-	table_print(&t, "");
+	if (strcmp(key, "failure") == 0)
+		failure_cell(t, row);
+	else if (strcmp(key, "vcpus") == 0)
+		table_cell(t, "%" PRIu64 "/%" PRIu64, number_of(row, "vcpus"), number_of(row, "vcpus_max"));
+	else if (!flag_of(row, "available"))
+		table_cell(t, "%s", flag_of(row, "witness") ? "witness" : "unavailable");
+	else
+		table_cell(t, "%s",
+			   flag_of(row, "failing")    ? "failing"
+			   : flag_of(row, "flapping") ? "flapping"
+						      : "available");
 }
 
 static void print_capacity(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"NODE",   "ZONE",        "STATE",     "VMS",        "VCPUS",
-					     "MEMORY", "MEMORY LEFT", "DISK LEFT", "IF IT FAILS"};
-	const struct msgpack_object *node;
-	struct table t;
-
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
-		const char *state = flag_of(node, "failing")    ? "failing"
-				    : flag_of(node, "flapping") ? "flapping"
-								: "available";
-
-		table_text_cell(&t, node, "name");
-		table_text_cell(&t, node, "zone");
-		table_cell(&t, "%s",
-			   flag_of(node, "available") ? state
-			   : flag_of(node, "witness") ? "witness"
-						      : "unavailable");
-		table_cell(&t, "%" PRIu64, number_of(node, "vms"));
-		table_cell(&t, "%" PRIu64 "/%" PRIu64, number_of(node, "vcpus"), number_of(node, "vcpus_max"));
-		size_cell(&t, node, "memory_assigned_bytes");
-		size_cell(&t, node, "memory_free_bytes");
-		size_cell(&t, node, "disk_unprovisioned_bytes");
-		failure_cell(&t, node);
+	(void)result_view_print(&(struct result_view){"nodes", "NodeCapacity", .add_own_cell = add_capacity_cell},
+				result);
+	if (unpack_count(unpack_key(result, "zones")) > 0) {
+		(void)printf("\n");
+		(void)result_view_print(
+			&(struct result_view){"zones", "ZoneCapacity", .add_own_cell = add_capacity_cell}, result);
 	}
-	table_print(&t, "");
-	print_zones(unpack_key(result, "zones"));
 	(void)printf("\nN+1: %s", failover_is(result, "unverified") ? "not verified yet"
 				  : flag_of(result, "n_plus_1")     ? "yes"
 								    : "no (see kedge simulate fail NODE)");
@@ -206,11 +169,8 @@ static void print_tolerance(const struct msgpack_object *result)
 
 static void print_simulation(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"VM", "OUTCOME", "FROM", "TO", "REASON"};
-	static const char *const keys[] = {"name", "outcome", "from", "to", "reason"};
 	const struct msgpack_object *failed = unpack_key(result, "failed"), *vms = unpack_key(result, "vms");
 	char name[NAME_BYTES_MAX];
-	struct table t;
 
 	for (size_t i = 0; i < unpack_count(failed); i++)
 		(void)printf("%s%s", i ? ", " : "A failure of ", text_copy(unpack_at(failed, i), name, sizeof name));
@@ -218,11 +178,7 @@ static void print_simulation(const struct msgpack_object *result)
 	if (unpack_count(vms) == 0)
 		return;
 	(void)printf("\n");
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(vms); i++)
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_text_cell(&t, unpack_at(vms, i), keys[k]);
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){.key = "vms", .result = "FailureOutcome"}, result);
 }
 
 int command_simulate_fail(const struct args *args, struct err *e)

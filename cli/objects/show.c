@@ -6,6 +6,7 @@
 #include "cli/arguments/size.h"
 #include "cli/output/times.h"
 #include "cli/output/wording.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -124,7 +125,7 @@ static const char *guest_problem(const struct msgpack_object *vm)
 							 : NULL;
 }
 
-static void add_reason(struct table *t, const struct msgpack_object *vm)
+static void add_reason(struct table *t, const char *, const struct msgpack_object *vm)
 {
 	char text[CELL_BYTES], reason[CELL_BYTES] = "";
 
@@ -141,35 +142,11 @@ static void add_reason(struct table *t, const struct msgpack_object *vm)
 		table_cell(t, "%s", reason);
 }
 
-static void add_vm_row(struct table *t, const struct msgpack_object *vm)
+static void print_vms(const struct msgpack_object *result, const char *indent)
 {
-	char text[CELL_BYTES], size[32];
-
-	size_format(number_of(vm, "memory_bytes"), size, sizeof size);
-	table_cell(t, "%s", text_of(vm, "name", text, sizeof text));
-	table_cell(t, "%s", text_of(vm, "want", text, sizeof text));
-	table_cell(t, "%s", text_of(vm, "state", text, sizeof text));
-	table_cell(t, "%s", text_of(vm, "node", text, sizeof text)[0] ? text : "-");
-	table_cell(t, "%llu", (unsigned long long)number_of(vm, "vcpus"));
-	table_cell(t, "%s", size);
-	table_cell(t, "%s", text_of(vm, "answers_at", text, sizeof text)[0] ? text : "-");
-	add_reason(t, vm);
-}
-
-static void print_vms(const struct msgpack_object *vms, const char *indent)
-{
-	static const char *const titles[] = {"VM", "WANT", "STATE", "NODE", "VCPUS", "MEMORY", "ADDRESS", "REASON"};
-	struct table t;
-
-	if (unpack_count(vms) == 0) {
-		(void)printf("%sno VMs yet: kedge vm create --help\n", indent);
-		return;
-	}
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(vms); i++)
-		add_vm_row(&t, unpack_at(vms, i));
-	table_add_projects(&t, vms);
-	table_print(&t, indent);
+	(void)result_view_print(&(struct result_view){"vms", "VmStatus", "no VMs yet: kedge vm create --help",
+						      add_reason, .has_projects = true, .indent = indent},
+				result);
 }
 
 int command_vm_ls(const struct args *args, struct err *e)
@@ -183,7 +160,7 @@ int command_vm_ls(const struct args *args, struct err *e)
 		(void)printf("no VM %s%s\n", args->node ? "on this node" : "has these labels",
 			     args->node && args->n_labels ? " has these labels" : "");
 	else if (rc > 0)
-		print_vms(unpack_key(answer.result, "vms"), "");
+		print_vms(answer.result, "");
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }
@@ -437,7 +414,7 @@ static void print_status(const struct args *args, const struct msgpack_object *s
 	if (number_of(s, "level") >= CLUSTER_LEVEL_LOWEST ||
 	    unpack_count(unpack_key(s, "vms")) > 0) { /* else unknown */
 		(void)printf("\n");
-		print_vms(unpack_key(s, "vms"), "  ");
+		print_vms(s, "  ");
 	}
 	if (unpack_count(unpack_key(s, "volumes")) > 0) {
 		(void)printf("\n");

@@ -5,6 +5,7 @@
 #include "cli/convert.h"
 #include "cli/objects/job.h"
 #include "cli/arguments/size.h"
+#include "cli/output/result_table.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -111,10 +112,9 @@ static const char *format_of(const struct msgpack_object *image, char *text, siz
 	return strcmp(text_of(image, "format", text, size), "raw") == 0 && is_iso ? "ISO" : text;
 }
 
-static void add_row(struct table *t, const struct msgpack_object *image)
+static void add_copies(struct table *t, const struct msgpack_object *image)
 {
 	const struct msgpack_object *nodes = unpack_key(image, "nodes");
-	char text[CELL_BYTES], size[32];
 	struct buf list = {0};
 
 	for (size_t i = 0; i < unpack_count(nodes); i++) {
@@ -127,36 +127,28 @@ static void add_row(struct table *t, const struct msgpack_object *image)
 		buf_printf(&list, "%s(%zu of %llu)", unpack_count(nodes) ? " " : "", unpack_count(nodes),
 			   (unsigned long long)number_of(image, "copies_wanted"));
 	buf_append(&list, "", 1);
-	table_cell(t, "%s", text_of(image, "name", text, sizeof text));
-	size_format(number_of(image, "size"), size, sizeof size);
-	table_cell(t, "%s", size);
-	table_cell(t, "%s", format_of(image, text, sizeof text));
-	size_format(number_of(image, "bytes"), size, sizeof size);
-	table_cell(t, "%s", size);
 	table_cell(t, "%.190s", (char *)list.data);
-	table_cell(t, "%.*s", DIGEST_SHOWN, text_of(image, "digest", text, sizeof text));
 	buf_free(&list);
+}
+
+static void add_cell(struct table *t, const char *key, const struct msgpack_object *image)
+{
+	char text[CELL_BYTES];
+
+	if (strcmp(key, "format") == 0)
+		table_cell(t, "%s", format_of(image, text, sizeof text));
+	else if (strcmp(key, "digest") == 0)
+		table_cell(t, "%.*s", DIGEST_SHOWN, text_of(image, key, text, sizeof text));
+	else
+		add_copies(t, image);
 }
 
 int command_image_ls(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"IMAGE", "SIZE", "FORMAT", "FILE", "COPIES", "SHA-256"};
-	struct rpc_answer answer = {0};
-	int rc = ask_and_maybe_print(args, "image.list", &answer, e);
-	const struct msgpack_object *images = rc > 0 ? unpack_key(answer.result, "images") : NULL;
-	struct table t;
-
-	if (rc > 0 && unpack_count(images) == 0) {
-		(void)printf("no images yet: kedge image add --help\n");
-	} else if (rc > 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; i < unpack_count(images); i++)
-			add_row(&t, unpack_at(images, i));
-		table_add_projects(&t, images);
-		table_print(&t, "");
-	}
-	rpc_free(&answer);
-	return rc < 0 ? rc : 0;
+	return ask_and_list(args, "image.list", nullptr,
+			    &(struct result_view){"images", "Image", "no images yet: kedge image add --help", add_cell,
+						  .has_projects = true},
+			    e);
 }
 
 int command_image_show(const struct args *args, struct err *e)

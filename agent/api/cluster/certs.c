@@ -198,11 +198,19 @@ static int read_name(const struct msgpack_object *value, struct command_cert_rec
 	return 0;
 }
 
+#define S struct command_cert_record
+static const struct result_key cert_revoked_keys[] = {
+	{"id", RESULT_STRING | OR_NULL, FROM(id), .help = "null if a name was revoked"},
+	{"name", RESULT_STRING, FROM(name)},
+	{0},
+};
+#undef S
+const struct result cert_revoked_result = {"CertificateRevoked", cert_revoked_keys};
+
 int method_cert_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct msgpack_object *id = unpack_key(params, "id"), *name = unpack_key(params, "name");
 	struct command_cert_revoke body = {0};
-	struct pack out = {.out = &c->result};
 	int rc;
 
 	if (!!id + !!name + !!unpack_key(params, "certificate") != 1)
@@ -214,10 +222,7 @@ int method_cert_revoke(struct api *api, const struct msgpack_object *params, str
 	if (rc < 0)
 		return rc;
 	change_add(c, &command_cert_revoke_type, &body);
-	pack_map(&out);
-	pack_kv_str(&out, "id", name ? NULL : body.cert.id);
-	pack_kv_str(&out, "name", body.cert.name);
-	pack_end(&out);
+	result_encode(&cert_revoked_result, &body.cert, &c->result);
 	return 0;
 }
 
@@ -257,10 +262,17 @@ static int check_members(struct api *api, const struct store_pki *record, bool f
 	return 0;
 }
 
+#define S struct store_pki
+static const struct result_key cert_rotation_keys[] = {
+	{"rotations", RESULT_INTEGER, FROM(rotations), .help = "including this one"},
+	{0},
+};
+#undef S
+const struct result cert_rotation_result = {"CaRotation", cert_rotation_keys};
+
 int method_cert_rotate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	bool confirm = false, force = false;
-	struct pack out = {.out = &c->result};
 	uint64_t session = 0, num = 0, request;
 	char event[EVENT_BYTES_MAX];
 	struct store_pki record;
@@ -285,9 +297,7 @@ int method_cert_rotate(struct api *api, const struct msgpack_object *params, str
 			api->caller->name);
 		add_record(&record, event, c);
 	}
-	pack_map(&out);
-	pack_kv_u64(&out, "rotations", record.rotations);
-	pack_end(&out);
+	result_encode(&cert_rotation_result, &record, &c->result);
 	return 0;
 }
 

@@ -22,32 +22,21 @@ struct entry {
 	const char *project;
 };
 
-static void pack_time(struct pack *p, const char *key, usec_t wall)
-{
-	char text[32];
-
-	clock_format(wall, text, sizeof text);
-	pack_kv_str(p, key, wall ? text : NULL);
-}
-
-static const char *or_null(const char *text)
-{
-	return text && text[0] ? text : NULL;
-}
-
-static void pack_entry(struct pack *p, const struct entry *entry)
-{
-	pack_map(p);
-	pack_kv_str(p, "kind", entry->kind);
-	pack_kv_str(p, "id", or_null(entry->id));
-	pack_kv_str(p, "name", entry->name);
-	pack_kv_str(p, "role", or_null(entry->role));
-	pack_kv_str(p, "project", or_null(entry->project));
-	pack_kv_str(p, "node", entry->node);
-	pack_kv_str(p, "state", entry->state);
-	pack_time(p, "expires", entry->expires);
-	pack_end(p);
-}
+#define S struct entry
+static const struct result_key entry_keys[] = {
+	{"kind", RESULT_STRING, FROM(kind), .values = "node|witness|admin|user"},
+	{"id", RESULT_STRING | OR_NULL, FROM(id),
+	 .help = "null for a user: the unlisted certificates of a revoked name"},
+	{"name", RESULT_STRING, FROM(name)},
+	{"role", RESULT_STRING | OR_NULL, FROM(role)},
+	{"project", RESULT_STRING | OR_NULL, FROM(project)},
+	{"node", RESULT_STRING | OR_NULL, FROM(node)},
+	{"state", RESULT_STRING, FROM(state), .values = "valid|expired|revoked|old-ca|unpinned"},
+	{"expires", RESULT_TIME | OR_NULL, FROM(expires)},
+	{0},
+};
+#undef S
+static const struct result entry_result = {"CertificateEntry", entry_keys};
 
 static const char *state_of_user(bool is_revoked, usec_t expires)
 {
@@ -56,7 +45,8 @@ static const char *state_of_user(bool is_revoked, usec_t expires)
 	return expires < clock_cluster() ? "expired" : "valid";
 }
 
-static void pack_member(struct api *api, const struct store_pki *record, const struct store_node *row, struct pack *p)
+static void put_member(struct api *api, const struct store_pki *record, const struct store_node *row,
+		       struct result_out *out)
 {
 	const struct store_pki_member *m = store_pki_member(record, row->number);
 	bool is_renewed = pki_is_renewed(api->ca, record, row);
@@ -67,14 +57,14 @@ static void pack_member(struct api *api, const struct store_pki *record, const s
 		entry.expires = m->expires;
 		entry.state = is_renewed ? "valid" : "old-ca";
 	}
-	pack_entry(p, &entry);
+	result_put_row(out, &entry);
 	if (!m || !m->admin_key[0])
 		return;
 	entry = (struct entry){"admin", m->admin_key, "root", "admin", row->name, "old-ca", m->admin_expires, NULL};
 	if (is_renewed)
 		entry.state =
 			state_of_user(store_certificate_is_revoked(api->store, m->admin_key, "root"), m->admin_expires);
-	pack_entry(p, &entry);
+	result_put_row(out, &entry);
 }
 
 static bool is_local_admin(const struct store_pki *record, const char *id)
@@ -85,39 +75,59 @@ static bool is_local_admin(const struct store_pki *record, const char *id)
 	return false;
 }
 
-int method_cert_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
-{
-	static const char *const phases[PKI_PHASES] = {"complete", "replacing", "waiting"};
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
-	struct store_certificate *rows;
+struct certificates {
+	struct api *api;
 	struct store_pki record;
+	const char *ca_id, *rotation;
+};
 
-	store_pki(api->store, &record);
-	pack_map(out);
-	pack_key(out, "ca");
-	pack_map(out);
-	pack_kv_str(out, "id", or_null(api->ca->id));
-	pack_time(out, "expires", record.ca_expires);
-	pack_kv_u64(out, "rotations", record.rotations);
-	pack_kv_str(out, "rotation", record.rotations ? phases[record.phase] : NULL);
-	pack_end(out);
-	pack_key(out, "certificates");
-	pack_array(out);
+static void put_entries(const void *row, struct result_out *out)
+{
+	const struct certificates *all = row;
+	struct store_node nodes[NODES_MAX];
+	size_t n = store_nodes(all->api->store, nodes, NODES_MAX);
+	struct store_certificate *rows;
+
 	for (size_t i = 0; i < n; i++)
-		pack_member(api, &record, &nodes[i], out);
-	rows = store_certificates(api->store, &n);
+		put_member(all->api, &all->record, &nodes[i], out);
+	rows = store_certificates(all->api->store, &n);
 	for (size_t i = 0; i < n; i++) {
 		const struct command_cert_record *c = &rows[i].cert;
 
-		if (!is_local_admin(&record, c->id))
-			pack_entry(out,
-				   &(struct entry){"user", c->id, c->name, c->role, NULL,
-						   state_of_user(rows[i].revoked, c->expires), c->expires, c->project});
+		if (!is_local_admin(&all->record, c->id))
+			result_put_row(out, &(struct entry){"user", c->id, c->name, c->role, NULL,
+							    state_of_user(rows[i].revoked, c->expires), c->expires,
+							    c->project});
 	}
 	free(rows);
-	pack_end(out);
-	pack_end(out);
+}
+
+#define S struct certificates
+static const struct result_key ca_keys[] = {
+	{"id", RESULT_STRING | OR_NULL, FROM(ca_id)},
+	{"expires", RESULT_TIME | OR_NULL, FROM(record.ca_expires)},
+	{"rotations", RESULT_INTEGER, FROM(record.rotations)},
+	{"rotation", RESULT_STRING, FROM(rotation), KNOWN(record.rotations), .values = "complete|replacing|waiting"},
+	{0},
+};
+#undef S
+static const struct result ca_result = {"CertificateAuthority", ca_keys};
+
+static const struct result_key cert_list_keys[] = {
+	{"ca", RESULT_OBJECT, .of = &ca_result},
+	{"certificates", RESULT_OBJECT | AS_LIST, .put = put_entries, .of = &entry_result},
+	{0},
+};
+const struct result cert_list_result = {"CertificateList", cert_list_keys};
+
+int method_cert_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
+{
+	static const char *const phases[PKI_PHASES] = {"complete", "replacing", "waiting"};
+	struct certificates all = {.api = api, .ca_id = api->ca->id};
+
+	store_pki(api->store, &all.record);
+	all.rotation = phases[all.record.phase];
+	result_pack(out, &cert_list_result, &all);
 	return 0;
 }
 

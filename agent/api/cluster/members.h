@@ -47,7 +47,8 @@ int method_recovery_skip(struct api *api, const struct msgpack_object *params, s
 int method_recovery_plan(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_recovery_run(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
-extern const struct result node_drain_result, node_removal_result;
+extern const struct result node_drain_result, node_removal_result, node_added_result, token_result,
+	recovery_plan_result, recovery_run_result, recovery_skip_result;
 
 /* clang-format off */
 #define MEMBERS_METHODS \
@@ -57,11 +58,14 @@ extern const struct result node_drain_result, node_removal_result;
 	{"node.evacuate", METHOD_DERIVED, VERB_DELETE, "node", params_evacuate, .is_strict = true, \
 	 .change = method_node_evacuate, .summary = "Move the node's data to other nodes, and optionally remove it"}, \
 	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan, \
-	 .on_core = true, .summary = "Read what a recovery from a lost majority would lose"}, \
+	 .on_core = true, .result = &recovery_plan_result, \
+	 .summary = "Read what a recovery from a lost majority would lose"}, \
 	{"recovery.skip", METHOD_NODE, VERB_ADMINISTER, "cluster", params_skip, .is_strict = true, \
-	 .read = method_recovery_skip, .on_core = true, .summary = "Discard a change on which kedged crashes"}, \
+	 .read = method_recovery_skip, .on_core = true, .result = &recovery_skip_result, \
+	 .summary = "Discard a change on which kedged crashes"}, \
 	{"recovery.run", METHOD_NODE, VERB_ADMINISTER, "cluster", params_recover, .is_strict = true, \
-	 .read = method_recovery_run, .on_core = true, .summary = "Recover from a lost majority (may lose data)"}
+	 .read = method_recovery_run, .on_core = true, .result = &recovery_run_result, \
+	 .summary = "Recover from a lost majority (may lose data)"}
 /* clang-format on */
 
 #endif

@@ -99,6 +99,33 @@ int method_node_add(struct api *api, const struct msgpack_object *params, struct
 	return 0;
 }
 
+struct added {
+	struct api *api;
+	const struct store_node *node;
+	const struct store_cluster *cluster;
+};
+
+static void put_welcome(const void *row, struct result_out *out)
+{
+	const struct added *a = row;
+
+	FEATURES_WITH (nodes.pack_welcome)
+		(*f)->nodes.pack_welcome(a->api, result_put_value(out));
+}
+
+#define S struct added
+static const struct result_key node_added_keys[] = {
+	{"node", RESULT_INTEGER, VIA(node, number)},
+	{"name", RESULT_STRING, VIA(node, name)},
+	{"role", RESULT_STRING, VIA(node, role)},
+	{"cluster", RESULT_STRING, VIA(cluster, cluster)},
+	{"cluster_name", RESULT_STRING, VIA(cluster, name)},
+	{"", RESULT_KEYS, .put = put_welcome},
+	{0},
+};
+#undef S
+const struct result node_added_result = {"NodeAdded", node_added_keys};
+
 /* By its address, because a replacement does not get the name that it asked for. */
 int method_node_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
@@ -112,15 +139,7 @@ int method_node_added(struct api *api, const struct msgpack_object *params, stru
 	for (size_t i = 0; i < n; i++) {
 		if (strcmp(nodes[i].address, address) != 0)
 			continue;
-		pack_map(out);
-		pack_kv_u64(out, "node", nodes[i].number);
-		pack_kv_str(out, "name", nodes[i].name);
-		pack_kv_str(out, "role", nodes[i].role);
-		pack_kv_str(out, "cluster", cluster.cluster);
-		pack_kv_str(out, "cluster_name", cluster.name);
-		FEATURES_WITH (nodes.pack_welcome)
-			(*f)->nodes.pack_welcome(api, out);
-		pack_end(out);
+		result_pack(out, &node_added_result, &(struct added){api, &nodes[i], &cluster});
 		return 0;
 	}
 	return err_set(e, PROTO_E_INTERNAL, "join: the node at %s was added but no longer exists", address);

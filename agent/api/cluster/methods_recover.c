@@ -103,165 +103,231 @@ static int check(struct api *api, struct err *e)
 
 /* ---- the plan ---- */
 
-static void pack_name(struct api *api, struct pack *p, const char *key, node_id_t node)
+static const char *name_node(struct api *api, node_id_t node, struct store_node *room)
 {
-	struct store_node row;
-
-	if (!store_node(api->store, node, &row))
-		(void)snprintf(row.name, sizeof row.name, "node %u", node);
-	if (key)
-		pack_key(p, key);
-	pack_str(p, row.name);
+	if (!store_node(api->store, node, room))
+		(void)snprintf(room->name, sizeof room->name, "node %u", node);
+	return room->name;
 }
 
-static void pack_nodes(struct api *api, struct pack *p, const char *key, uint64_t nodes)
+static void put_names(struct api *api, uint64_t nodes, struct result_out *out)
 {
-	pack_key(p, key);
-	pack_array(p);
+	struct store_node room;
+
 	for (node_id_t node = 1; node <= NODES_MAX; node++)
 		if (nodes & node_set_of(node))
-			pack_name(api, p, NULL, node);
-	pack_end(p);
+			result_put_text(out, name_node(api, node, &room));
 }
 
-static void pack_members(struct api *api, struct pack *p, uint64_t survivors)
+struct recovery {
+	struct api *api;
+	uint64_t survivors, all, witnesses, encrypted;
+	struct store_cluster cluster;
+	bool has_backup_targets;
+};
+
+static void put_survivors(const void *row, struct result_out *out)
 {
-	uint64_t all = other_members(api->membership), witnesses = 0, encrypted = 0;
-	struct store_node rows[NODES_MAX];
-	size_t n = store_nodes(api->store, rows, NODES_MAX);
+	const struct recovery *r = row;
 
-	for (size_t i = 0; i < n; i++) {
-		all |= node_set_of(rows[i].node);
-		witnesses |= strcmp(rows[i].role, "witness") == 0 ? node_set_of(rows[i].node) : 0;
-		encrypted |= features_lock_of(api->store, &rows[i]).may_be_locked ? node_set_of(rows[i].node) : 0;
-	}
-	pack_nodes(api, p, "survivors", survivors);
-	pack_nodes(api, p, "lost", all & ~survivors & ~witnesses);
-	pack_nodes(api, p, "may_be_locked", encrypted & ~survivors);
-	pack_nodes(api, p, "crashing", crashing_nodes(api));
-	pack_nodes(api, p, "witnesses", witnesses);
-	pack_key(p, "survivor_ids");
-	pack_array(p);
-	for (node_id_t node = 1; node <= NODES_MAX; node++)
-		if (survivors & node_set_of(node))
-			pack_u64(p, node);
-	pack_end(p);
+	put_names(r->api, r->survivors, out);
 }
 
-static void pack_vms(struct api *api, struct pack *p, const char *key, uint64_t owners)
+static void put_lost(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+
+	put_names(r->api, r->all & ~r->survivors & ~r->witnesses, out);
+}
+
+static void put_locked(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+
+	put_names(r->api, r->encrypted & ~r->survivors, out);
+}
+
+static void put_crashing(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+
+	put_names(r->api, crashing_nodes(r->api), out);
+}
+
+static void put_witnesses(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+
+	put_names(r->api, r->witnesses, out);
+}
+
+static void put_survivor_ids(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (r->survivors & node_set_of(node))
+			result_put_u64(out, node);
+}
+
+struct placed_vm {
+	const char *name, *node;
+};
+
+#define S struct placed_vm
+static const struct result_key placed_vm_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"node", RESULT_STRING, FROM(node)},
+	{0},
+};
+#undef S
+static const struct result placed_vm_result = {"RecoveredVm", placed_vm_keys};
+
+static void put_vms(struct api *api, uint64_t owners, struct result_out *out)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(api->node, &n);
+	struct store_node room;
 
-	pack_key(p, key);
-	pack_array(p);
-	for (size_t i = 0; i < n; i++) {
-		if (vms[i].is_export || !vms[i].owner || !(owners & node_set_of(vms[i].owner)))
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "name", vms[i].spec.name);
-		pack_name(api, p, "node", vms[i].owner);
-		pack_end(p);
-	}
-	pack_end(p);
+	for (size_t i = 0; i < n; i++)
+		if (!vms[i].is_export && vms[i].owner && (owners & node_set_of(vms[i].owner)))
+			result_put_row(out, &(struct placed_vm){vms[i].spec.name, name_node(api, vms[i].owner, &room)});
 }
 
-/* The newest point of the volume or of its VM, as far as this node knows. */
-static void pack_backup(struct api *api, struct pack *p, const struct store_volume *v)
+static void put_lost_vms(const void *row, struct result_out *out)
 {
-	usec_t point = outdated_newest_backup(api, v);
-	char time[32];
+	const struct recovery *r = row;
 
-	clock_format(point, time, sizeof time);
-	pack_kv_str(p, "newest_backup", point ? time : NULL);
-	pack_kv_bool(p, "backup_may_be_newer", point > v->degraded);
+	put_vms(r->api, ~r->survivors, out);
 }
 
-static void pack_snapshots(struct api *api, struct pack *p, uint64_t survivors)
+static void put_restarted_vms(const void *row, struct result_out *out)
 {
+	const struct recovery *r = row;
+
+	put_vms(r->api, r->survivors, out);
+}
+
+static void put_snapshots(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+	struct store *store = r->api->store;
 	struct store_repository *rows;
-	size_t n = store_repositories(api->store, &rows);
+	size_t n = store_repositories(store, &rows);
 
-	pack_key(p, "lost_snapshots");
-	pack_array(p);
 	for (size_t i = 0; i < n; i++) {
 		struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
 		bool survives = !store_target_is_builtin(rows[i].key.target) || rows[i].points == 0;
 		struct store_node node;
 
-		for (size_t k = survives ? 0 : store_snapshot_copies(api->store, rows[i].key.uuid, copies); k-- > 0;)
+		for (size_t k = survives ? 0 : store_snapshot_copies(store, rows[i].key.uuid, copies); k-- > 0;)
 			for (node_id_t id = 1; id <= NODES_MAX; id++)
-				survives |= survivors & node_set_of(id) && store_node(api->store, id, &node) &&
+				survives |= r->survivors & node_set_of(id) && store_node(store, id, &node) &&
 					    node.number == copies[k].number;
 		if (!survives)
-			pack_str(p, rows[i].vm);
+			result_put_text(out, rows[i].vm);
 	}
-	pack_end(p);
 	free(rows);
 }
 
-static void pack_volumes(struct api *api, struct pack *p, uint64_t survivors)
+struct lost_volume {
+	struct api *api;
+	const char *name;
+	uint64_t outdated;
+	usec_t backup;
+	bool may_be_newer;
+};
+
+static void put_outdated(const void *row, struct result_out *out)
 {
-	size_t n;
-	const struct store_volume *volumes = node_volumes(api->node, &n);
+	const struct lost_volume *v = row;
 
-	pack_key(p, "lost_volumes");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++) {
-		const struct store_volume *v = &volumes[i];
-		uint64_t outdated = 0;
-
-		if (v->deleting || store_volume_survivor(v, survivors, 0))
-			continue;
-		for (size_t k = 0; k < v->n_members; k++)
-			outdated |= v->members[k].leaving ? 0 : node_set_of(v->members[k].node);
-		pack_map(p);
-		pack_kv_str(p, "name", v->name);
-		pack_nodes(api, p, "outdated_replicas", outdated & survivors);
-		pack_backup(api, p, v);
-		pack_end(p);
-	}
-	pack_end(p);
+	put_names(v->api, v->outdated, out);
 }
 
-static void pack_images(struct api *api, struct pack *p, uint64_t survivors)
-{
-	struct store_image *images = xcalloc(IMAGES_MAX, sizeof *images);
-	size_t n = store_images(api->store, images, IMAGES_MAX);
+#define S struct lost_volume
+static const struct result_key lost_volume_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"outdated_replicas", RESULT_STRING | AS_LIST, .put = put_outdated, .help = "the survivors that have one"},
+	{"newest_backup", RESULT_TIME | OR_NULL, FROM(backup),
+	 .help = "of the volume or its VM, as far as this node knows"},
+	{"backup_may_be_newer", RESULT_BOOLEAN, FROM(may_be_newer), .help = "than the outdated replicas"},
+	{0},
+};
+#undef S
+static const struct result lost_volume_result = {"LostVolume", lost_volume_keys};
 
-	pack_key(p, "lost_images");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		if (!(store_holders(api->store, images[i].digest) & survivors))
-			pack_str(p, images[i].name);
-	pack_end(p);
+static void put_volumes(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+	size_t n;
+	const struct store_volume *volumes = node_volumes(r->api->node, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_volume *v = &volumes[i];
+		struct lost_volume lost = {.api = r->api, .name = v->name};
+
+		if (v->deleting || store_volume_survivor(v, r->survivors, 0))
+			continue;
+		for (size_t k = 0; k < v->n_members; k++)
+			lost.outdated |= v->members[k].leaving ? 0 : r->survivors & node_set_of(v->members[k].node);
+		lost.backup = outdated_newest_backup(r->api, v);
+		lost.may_be_newer = lost.backup > v->degraded;
+		result_put_row(out, &lost);
+	}
+}
+
+static void put_images(const void *row, struct result_out *out)
+{
+	const struct recovery *r = row;
+	struct store_image *images = xcalloc(IMAGES_MAX, sizeof *images);
+
+	for (size_t i = 0, n = store_images(r->api->store, images, IMAGES_MAX); i < n; i++)
+		if (!(store_holders(r->api->store, images[i].digest) & r->survivors))
+			result_put_text(out, images[i].name);
 	free(images);
 }
 
-int method_recovery_plan(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	struct store_cluster cluster = {0};
-	int rc = check(api, e);
-	uint64_t survivors;
-	char time[32], target[1][NAME_BYTES_MAX];
+#define S struct recovery
+static const struct result_key recovery_plan_keys[] = {
+	{"survivors", RESULT_STRING | AS_LIST, .put = put_survivors},
+	{"lost", RESULT_STRING | AS_LIST, .put = put_lost},
+	{"may_be_locked", RESULT_STRING | AS_LIST, .put = put_locked,
+	 .help = "unreachable nodes that may be waiting for their key"},
+	{"crashing", RESULT_STRING | AS_LIST, .put = put_crashing},
+	{"witnesses", RESULT_STRING | AS_LIST, .put = put_witnesses},
+	{"survivor_ids", RESULT_INTEGER | AS_LIST, .put = put_survivor_ids, .help = "for `recovery.run`"},
+	{"last_change", RESULT_TIME | OR_NULL, FROM(cluster.wall), .help = "that this node has applied"},
+	{"vms_on_lost_nodes", RESULT_OBJECT | AS_LIST, .put = put_lost_vms, .of = &placed_vm_result},
+	{"restarted_vms", RESULT_OBJECT | AS_LIST, .put = put_restarted_vms, .of = &placed_vm_result},
+	{"lost_volumes", RESULT_OBJECT | AS_LIST, .put = put_volumes, .of = &lost_volume_result},
+	{"lost_images", RESULT_STRING | AS_LIST, .put = put_images},
+	{"lost_snapshots", RESULT_STRING | AS_LIST, .put = put_snapshots, .help = "VMs"},
+	{"has_backup_targets", RESULT_BOOLEAN, FROM(has_backup_targets)},
+	{0},
+};
+#undef S
+const struct result recovery_plan_result = {"RecoveryPlan", recovery_plan_keys};
 
-	(void)params;
+int method_recovery_plan(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
+{
+	struct recovery r = {.api = api};
+	struct store_node rows[NODES_MAX];
+	char target[1][NAME_BYTES_MAX];
+	int rc = check(api, e);
+
 	if (rc < 0)
 		return rc;
-	survivors = find_survivors(api);
-	store_cluster(api->store, &cluster);
-	clock_format(cluster.wall, time, sizeof time);
-	pack_map(out);
-	pack_members(api, out, survivors);
-	pack_kv_str(out, "last_change", cluster.wall ? time : NULL);
-	pack_vms(api, out, "vms_on_lost_nodes", ~survivors);
-	pack_vms(api, out, "restarted_vms", survivors);
-	pack_volumes(api, out, survivors);
-	pack_images(api, out, survivors);
-	pack_snapshots(api, out, survivors);
-	pack_kv_bool(out, "has_backup_targets",
-		     store_resource_names(api->store, BACKUP_TARGET_KIND, "", target, 1) > 0);
-	pack_end(out);
+	r.survivors = find_survivors(api);
+	r.all = other_members(api->membership);
+	for (size_t i = 0, n = store_nodes(api->store, rows, NODES_MAX); i < n; i++) {
+		r.all |= node_set_of(rows[i].node);
+		r.witnesses |= store_node_is_witness(&rows[i]) ? node_set_of(rows[i].node) : 0;
+		r.encrypted |= features_lock_of(api->store, &rows[i]).may_be_locked ? node_set_of(rows[i].node) : 0;
+	}
+	store_cluster(api->store, &r.cluster);
+	r.has_backup_targets = store_resource_names(api->store, BACKUP_TARGET_KIND, "", target, 1) > 0;
+	result_pack(out, &recovery_plan_result, &r);
 	return 0;
 }
 
@@ -294,6 +360,28 @@ static int begin(struct api *api, uint64_t survivors, struct err *e)
 	return 0;
 }
 
+struct step {
+	uint64_t entry;
+	bool is_done;
+};
+
+#define S struct step
+static const struct result_key recovery_run_keys[] = {
+	{"done", RESULT_BOOLEAN, FROM(is_done), .help = "repeat the request on the same node every second until then"},
+	{0},
+};
+#undef S
+const struct result recovery_run_result = {"RecoveryProgress", recovery_run_keys};
+
+#define S struct step
+static const struct result_key recovery_skip_keys[] = {
+	{"entry", RESULT_INTEGER, FROM(entry)},
+	{"skipped", RESULT_BOOLEAN, FROM(is_done), .help = "false in a dry run"},
+	{0},
+};
+#undef S
+const struct result recovery_skip_result = {"SkippedEntry", recovery_skip_keys};
+
 int method_recovery_run(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	uint64_t survivors = parse_survivors(unpack_key(params, "survivor_ids"));
@@ -310,9 +398,7 @@ int method_recovery_run(struct api *api, const struct msgpack_object *params, st
 		rc = begin(api, survivors, e);
 	if (rc < 0)
 		return rc;
-	pack_map(out);
-	pack_kv_bool(out, "done", is_done);
-	pack_end(out);
+	result_pack(out, &recovery_run_result, &(struct step){.is_done = is_done});
 	return 0;
 }
 
@@ -330,9 +416,6 @@ int method_recovery_skip(struct api *api, const struct msgpack_object *params, s
 		return rc;
 	if (!dry_run)
 		log_warning("%s requested skipping Raft log entry %llu", api->caller->name, (unsigned long long)entry);
-	pack_map(out);
-	pack_kv_u64(out, "entry", entry);
-	pack_kv_bool(out, "skipped", !dry_run);
-	pack_end(out);
+	result_pack(out, &recovery_skip_result, &(struct step){entry, !dry_run});
 	return 0;
 }

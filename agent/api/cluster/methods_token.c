@@ -39,34 +39,38 @@ int method_token_create(struct api *api, const struct msgpack_object *params, st
 	return method_token_add(api, params, &body, c, e);
 }
 
-static void pack_warnings(struct api *api, const struct msgpack_object *params, struct pack *out)
-{
-	char name[NAME_BYTES_MAX];
-	struct buf effects = {0};
-	struct store_node old;
+struct token_row {
+	char text[400];
+	usec_t expires;
+	struct buf effects; /* of a replacement, if the node has last replicas */
+};
 
-	if (unpack_str(unpack_key(params, "replace"), name, sizeof name) && store_node_named(api->store, name, &old))
-		dry_run_last_replicas(api, &old, &effects);
-	effects_pack(&effects, out);
-	buf_free(&effects);
-}
+#define S struct token_row
+static const struct result_key token_keys[] = {
+	{"token", RESULT_STRING, FROM(text)},
+	{"expires", RESULT_TIME, FROM(expires)},
+	{"", RESULT_KEYS, FROM(effects), .of = &effects_result},
+	{0},
+};
+#undef S
+const struct result token_result = {"JoinToken", token_keys};
 
 int method_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
-	char id[40], text[400], expires[32];
+	char id[40], name[NAME_BYTES_MAX];
+	struct token_row row = {0};
 	struct command_token_add token;
 	struct store_node node = {0};
 
 	token_id(params, id);
 	if (!store_token(api->store, id, clock_cluster(), &token) || !store_node(api->store, api->self, &node))
 		return err_set(e, PROTO_E_NOT_FOUND, "token: already used or expired");
-	(void)snprintf(text, sizeof text, "kedge-join:%s:%s:%s:%s", node.address, id, token.secret,
+	(void)snprintf(row.text, sizeof row.text, "kedge-join:%s:%s:%s:%s", node.address, id, token.secret,
 		       api->ca_fingerprint);
-	clock_format(token.expires, expires, sizeof expires);
-	pack_map(out);
-	pack_kv_str(out, "token", text);
-	pack_kv_str(out, "expires", expires);
-	pack_warnings(api, params, out);
-	pack_end(out);
+	row.expires = token.expires;
+	if (unpack_str(unpack_key(params, "replace"), name, sizeof name) && store_node_named(api->store, name, &node))
+		dry_run_last_replicas(api, &node, &row.effects);
+	result_pack(out, &token_result, &row);
+	buf_free(&row.effects);
 	return 0;
 }

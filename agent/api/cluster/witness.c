@@ -11,6 +11,25 @@ const struct param params_timing[] = {
 	{0},
 };
 
+struct timing_row {
+	const char *profile;
+	bool is_changing;
+	uint64_t round_trip_ms, election_ms, lease_ms, takeover_ms;
+};
+
+#define S struct timing_row
+static const struct result_key timing_keys[] = {
+	{"profile", RESULT_STRING, FROM(profile), .values = "lan|wan"},
+	{"changing", RESULT_BOOLEAN, FROM(is_changing), .help = "from wan to lan"},
+	{"round_trip_max_ms", RESULT_INTEGER, FROM(round_trip_ms)},
+	{"election_ms", RESULT_INTEGER, FROM(election_ms)},
+	{"lease_ms", RESULT_INTEGER, FROM(lease_ms)},
+	{"takeover_ms", RESULT_INTEGER, FROM(takeover_ms)},
+	{0},
+};
+#undef S
+const struct result timing_result = {"Timing", timing_keys};
+
 int method_timing_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	uint32_t state = store_timing(api->store).state;
@@ -18,14 +37,10 @@ int method_timing_show(struct api *api, const struct msgpack_object *params, str
 
 	(void)params;
 	(void)e;
-	pack_map(out);
-	pack_kv_str(out, "profile", t->profile);
-	pack_kv_bool(out, "changing", state == TIMING_LEAVING_WAN);
-	pack_kv_u64(out, "round_trip_max_ms", t->round_trip / USEC_PER_MS);
-	pack_kv_u64(out, "election_ms", t->election_ms);
-	pack_kv_u64(out, "lease_ms", t->lease / USEC_PER_MS);
-	pack_kv_u64(out, "takeover_ms", (state == TIMING_LAN ? t : &timing_wan)->takeover / USEC_PER_MS);
-	pack_end(out);
+	result_pack(out, &timing_result,
+		    &(struct timing_row){t->profile, state == TIMING_LEAVING_WAN, t->round_trip / USEC_PER_MS,
+					 t->election_ms, t->lease / USEC_PER_MS,
+					 (state == TIMING_LAN ? t : &timing_wan)->takeover / USEC_PER_MS});
 	return 0;
 }
 

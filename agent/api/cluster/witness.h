@@ -10,14 +10,16 @@ extern const struct param params_timing[];
 int method_timing_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_timing_set(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
+extern const struct result timing_result;
+
 /* The rows of the method table. */
 /* clang-format off */
 #define TIMING_METHODS \
 	{"timing.show", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_timing_show, \
-	 .route = "GET /v1/timing", .summary = "Read the timing profile"}, \
+	 .route = "GET /v1/timing", .result = &timing_result, .summary = "Read the timing profile"}, \
 	{"timing.set", METHOD_CHANGE, VERB_ADMINISTER, "cluster", params_timing, .is_strict = true, \
 	 .change = method_timing_set, .applied = method_timing_show, .route = "POST /v1/timing", \
-	 .summary = "Change the timing profile"}
+	 .result = &timing_result, .summary = "Change the timing profile"}
 /* clang-format on */
 
 /* Read the parameter `role` of a join token into @ret, which holds the default. */

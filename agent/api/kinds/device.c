@@ -70,41 +70,65 @@ static int validate(struct plan *plan, struct mistake *m)
 	return rc;
 }
 
-static void pack_node(struct api *api, const char *device, const char *name, struct pack *p)
-{
-	char problem[REASON_BYTES_MAX] = "";
-	node_id_t node = method_find_node(api, name);
-	struct node_peer_status s = {0};
+struct device_on_node {
+	const char *node, *problem;
 	bool is_available;
+};
 
-	if (node)
-		node_peer_status(api->node, node, &s);
-	is_available = (s.lease || node == api->self) && node_has_device(api->node, node, device, problem);
-	pack_map(p);
-	pack_kv_str(p, "node", name);
-	pack_kv_bool(p, "available", is_available);
-	pack_kv_str(p, "problem", is_available ? NULL : problem[0] ? problem : "the node has not reported");
-	pack_end(p);
+#define S struct device_on_node
+static const struct result_key on_node_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"available", RESULT_BOOLEAN, FROM(is_available)},
+	{"problem", RESULT_STRING | OR_NULL, FROM(problem)},
+	{0},
+};
+#undef S
+static const struct result on_node_result = {"DeviceOnNode", on_node_keys};
+
+struct device_row {
+	struct api *api;
+	const char *name, *vm;
+};
+
+static void put_nodes(const void *row, struct result_out *out)
+{
+	const struct device_row *d = row;
+	struct device_spec *spec = xcalloc(1, sizeof *spec);
+
+	(void)devices_load(d->api->store, d->name, spec);
+	for (size_t i = 0; i < spec->n_nodes; i++) {
+		struct device_on_node on = {.node = spec->nodes[i].node};
+		node_id_t node = method_find_node(d->api, on.node);
+		char problem[REASON_BYTES_MAX] = "";
+		struct node_peer_status s = {0};
+
+		if (node)
+			node_peer_status(d->api->node, node, &s);
+		on.is_available =
+			(s.lease || node == d->api->self) && node_has_device(d->api->node, node, d->name, problem);
+		on.problem = on.is_available ? nullptr : problem[0] ? problem : "the node has not reported";
+		result_put_row(out, &on);
+	}
+	free(spec);
 }
+
+#define S struct device_row
+static const struct result_key status_keys[] = {
+	{"vm", RESULT_STRING | OR_NULL, FROM(vm), .help = "that uses it"},
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &on_node_result},
+	{0},
+};
+#undef S
+static const struct result status_result = {"DeviceStatus", status_keys};
 
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
-	struct device_spec *spec = xcalloc(1, sizeof *spec);
 	struct resource_key users[PROJECTS_MAX + 1]; /* projects sort before the VM */
 	size_t n = store_resource_users(api->store, device_kind.name, name, users, ARRAY_LEN(users));
 	bool has_vm =
 		n > 0 && strcmp(users[n - 1].kind, "vm") == 0 && scope_shows(api, api->caller, "vm", users[n - 1].name);
 
-	(void)devices_load(api->store, name, spec);
-	pack_map(p);
-	pack_kv_str(p, "vm", has_vm ? users[n - 1].name : NULL);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (size_t i = 0; i < spec->n_nodes; i++)
-		pack_node(api, name, spec->nodes[i].node, p);
-	pack_end(p);
-	pack_end(p);
-	free(spec);
+	result_pack(p, &status_result, &(struct device_row){api, name, has_vm ? users[n - 1].name : nullptr});
 }
 
 /* A mapping gives a guest hardware of the host, so only administrators define one. */
@@ -114,4 +138,5 @@ const struct kind_ops device_ops = {
 	.limit = DEVICES_MAX,
 	.validate = validate,
 	.status = pack_status,
+	.status_result = &status_result,
 };

@@ -5,18 +5,33 @@
 #include "agent/api/vms/placement.h"
 #include "agent/node/profiles.h"
 
+struct profile_row {
+	node_id_t node;
+	const struct msgpack_object *paths;
+};
+
+static void put_paths(const void *row, struct result_out *out)
+{
+	const struct profile_row *r = row;
+
+	result_put_copy(out, r->paths);
+}
+
+#define S struct profile_row
+static const struct result_key status_keys[] = {
+	{"node_exists", RESULT_BOOLEAN, FROM(node)},
+	{"paths", RESULT_OBJECT | AS_LIST, .put = put_paths, WHEN(paths),
+	 .help = "with second links: peer, interface, state, in_use and is_slow"},
+	{0},
+};
+#undef S
+static const struct result status_result = {"NodeProfileStatus", status_keys};
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	node_id_t node = method_find_node(api, name);
-	const struct msgpack_object *paths = controller_report(api, node, "links", "paths");
 
-	pack_map(p);
-	pack_kv_bool(p, "node_exists", node != 0);
-	if (paths) {
-		pack_key(p, "paths");
-		pack_copy(p, paths);
-	}
-	pack_end(p);
+	result_pack(p, &status_result, &(struct profile_row){node, controller_report(api, node, "links", "paths")});
 }
 
 static void add_effects(struct api *api, const char *name, struct buf *effects)
@@ -38,5 +53,6 @@ const struct kind_ops node_profile_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
 	.limit = 2 * NODES_MAX, /* a profile outlives its node */
 	.status = pack_status,
+	.status_result = &status_result,
 	.deletion_effects = add_effects,
 };

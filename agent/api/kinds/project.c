@@ -9,52 +9,100 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void pack_amounts(const char *key, const uint64_t amounts[QUOTAS], bool is_limit, struct pack *p)
+#define S struct store_project
+static const struct result_key usage_keys[] = {
+	{"vms", RESULT_INTEGER, FROM(used[QUOTA_VMS])},
+	{"vcpus", RESULT_INTEGER, FROM(used[QUOTA_VCPUS])},
+	{"memory", RESULT_INTEGER, FROM(used[QUOTA_MEMORY]), .help = "in bytes"},
+	{"disk", RESULT_INTEGER, FROM(used[QUOTA_DISK]), .help = "in bytes"},
+	{0},
+};
+#undef S
+static const struct result usage_result = {"ProjectAmounts", usage_keys};
+
+#define S struct store_project
+static const struct result_key quota_keys[] = {
+	{"vms", RESULT_INTEGER | OR_NULL, FROM(quota[QUOTA_VMS])},
+	{"vcpus", RESULT_INTEGER | OR_NULL, FROM(quota[QUOTA_VCPUS])},
+	{"memory", RESULT_INTEGER | OR_NULL, FROM(quota[QUOTA_MEMORY]), .help = "in bytes"},
+	{"disk", RESULT_INTEGER | OR_NULL, FROM(quota[QUOTA_DISK]), .help = "in bytes"},
+	{0},
+};
+#undef S
+static const struct result quota_result = {"ProjectLimits", quota_keys};
+
+static const struct result_key status_keys[] = {
+	{"used", RESULT_OBJECT, .of = &usage_result},
+	{0},
+};
+static const struct result status_result = {"ProjectStatus", status_keys};
+
+struct project_row {
+	const struct store_project *stored;
+	bool is_defined;
+	struct project_spec spec;
+};
+
+static void put_addresses(const void *row, struct result_out *out)
 {
-	pack_key(p, key);
-	pack_map(p);
-	for (enum quota q = 0; q < QUOTAS; q++) {
-		pack_key(p, quota_name(q));
-		if (is_limit && amounts[q] == 0)
-			pack_nil(p);
-		else
-			pack_u64(p, amounts[q]);
-	}
-	pack_end(p);
+	const struct project_row *r = row;
+	struct buf packed = {0};
+	struct unpack u;
+
+	field_pack(kind_field(&project_kind, "addresses"), &r->spec, &(struct pack){.out = &packed});
+	result_put_copy(out, kind_open(&u, &packed));
+	unpack_free(&u);
+	buf_free(&packed);
 }
 
-static void pack_project(struct api *api, const struct store_project *project, struct pack *p)
+static void put_labels(const void *row, struct result_out *out)
 {
-	static const char *const fields[] = {"networks", "devices", "images", "addresses", "description", "labels"};
-	struct project_spec *spec = xcalloc(1, sizeof *spec);
+	const struct project_row *r = row;
 
-	pack_map(p);
-	pack_kv_str(p, "name", project->name);
-	pack_kv_bool(p, "defined", kind_load(api, &project_ops, project->name, spec));
-	pack_amounts("used", project->used, false, p);
-	pack_amounts("quota", project->quota, true, p);
-	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
-		pack_key(p, fields[i]);
-		field_pack(kind_field(&project_kind, fields[i]), spec, p);
-	}
-	pack_end(p);
-	free(spec);
+	field_pack(kind_field(&project_kind, "labels"), &r->spec, result_put_value(out));
 }
+
+#define S struct project_row
+static const struct result_key overview_keys[] = {
+	{"name", RESULT_STRING, VIA(stored, name)},
+	{"defined", RESULT_BOOLEAN, FROM(is_defined), .help = "it has a document"},
+	{"used", RESULT_OBJECT, BEHIND(stored), .of = &usage_result},
+	{"quota", RESULT_OBJECT, BEHIND(stored), .of = &quota_result, .help = "null is no limit"},
+	{"networks", RESULT_STRING | AS_LIST, EACH(spec.networks, spec.n_networks)},
+	{"devices", RESULT_STRING | AS_LIST, EACH(spec.devices, spec.n_devices)},
+	{"images", RESULT_STRING | AS_LIST, EACH(spec.images, spec.n_images)},
+	{"addresses", RESULT_OBJECT | AS_LIST, .put = put_addresses},
+	{"description", RESULT_STRING, FROM(spec.description)},
+	{"labels", RESULT_MAP, .put = put_labels},
+	{0},
+};
+#undef S
+static const struct result overview_result = {"ProjectOverview", overview_keys};
+
+static void put_projects(const void *row, struct result_out *out)
+{
+	struct api *api = (struct api *)row;
+	struct store_project *all;
+
+	for (size_t i = 0, n = store_projects(api->store, &all); i < n; i++) {
+		struct project_row project = {.stored = &all[i]};
+
+		project.is_defined = kind_load(api, &project_ops, all[i].name, &project.spec);
+		if (scope_shows(api, api->caller, PROJECT_KIND, all[i].name))
+			result_put_row(out, &project);
+	}
+	free(all);
+}
+
+static const struct result_key project_list_keys[] = {
+	{"projects", RESULT_OBJECT | AS_LIST, .put = put_projects, .of = &overview_result, .help = "default is first"},
+	{0},
+};
+const struct result project_list_result = {"ProjectOverviewList", project_list_keys};
 
 int method_project_list(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
 {
-	struct store_project *all;
-	size_t n = store_projects(api->store, &all);
-
-	pack_map(out);
-	pack_key(out, "projects");
-	pack_array(out);
-	for (size_t i = 0; i < n; i++)
-		if (scope_shows(api, api->caller, PROJECT_KIND, all[i].name))
-			pack_project(api, &all[i], out);
-	pack_end(out);
-	pack_end(out);
-	free(all);
+	result_pack(out, &project_list_result, api);
 	return 0;
 }
 
@@ -66,7 +114,7 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_map(p);
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(all[i].name, name) == 0)
-			pack_amounts("used", all[i].used, false, p);
+			result_pack_keys(p, &status_result, &all[i]);
 	pack_end(p);
 	free(all);
 }
@@ -118,4 +166,5 @@ const struct kind_ops project_ops = {
 	.release = revoke_certificates,
 	.deletion_effects = add_deletion_effects,
 	.status = pack_status,
+	.status_result = &status_result,
 };

@@ -109,15 +109,26 @@ static struct disk_stream *find(struct api *api, const struct msgpack_object *pa
 
 /* ---- opening ---- */
 
+struct opened {
+	const char *node;
+	uint64_t stream;
+};
+
+#define S struct opened
+static const struct result_key disk_opened_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"stream", RESULT_UINT64, FROM(stream), .help = "if it is 0, repeat the request with `node`"},
+	{0},
+};
+#undef S
+const struct result disk_opened_result = {"DiskStream", disk_opened_keys};
+
 static void pack_opened(struct api *api, node_id_t node, uint64_t id, struct pack *out)
 {
 	struct store_node row = {0};
 
 	(void)store_node(api->store, node, &row);
-	pack_map(out);
-	pack_kv_str(out, "node", row.name);
-	pack_kv_u64(out, "stream", id);
-	pack_end(out);
+	result_pack(out, &disk_opened_result, &(struct opened){row.name, id});
 }
 
 static int connect_engine(const char *dir)
@@ -221,6 +232,47 @@ int method_disk_open(struct api *api, const struct msgpack_object *params, struc
 
 /* ---- using ---- */
 
+struct stream_disk {
+	const char *volume;
+	uint64_t size;
+};
+
+#define S struct stream_disk
+static const struct result_key stream_disk_keys[] = {
+	{"volume", RESULT_STRING, FROM(volume)},
+	{"size", RESULT_INTEGER, FROM(size)},
+	{0},
+};
+#undef S
+static const struct result stream_disk_result = {"StreamDisk", stream_disk_keys};
+
+struct stream_status {
+	const struct disk_stream *stream;
+	bool is_ready;
+	uint32_t window;
+};
+
+static void put_disks(const void *row, struct result_out *out)
+{
+	const struct stream_status *r = row;
+	const struct disk_stream *s = r->stream;
+
+	for (size_t i = 0; i < s->mark.n_disks; i++)
+		result_put_row(out, &(struct stream_disk){s->mark.disks[i].name, s->mark.disks[i].size});
+}
+
+#define S struct stream_status
+static const struct result_key disk_status_keys[] = {
+	{"ready", RESULT_BOOLEAN, FROM(is_ready), .help = "poll until it is true"},
+	{"frozen", RESULT_BOOLEAN, VIA(stream, mark.is_frozen)},
+	{"window", RESULT_INTEGER, FROM(window),
+	 .help = "the calls of 256 KiB that a client of the stream's own node may have in flight"},
+	{"disks", RESULT_OBJECT | AS_LIST, .put = put_disks, .of = &stream_disk_result},
+	{0},
+};
+#undef S
+const struct result disk_status_result = {"DiskStreamStatus", disk_status_keys};
+
 int method_disk_status(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	const struct disk_stream *s = find(api, params, e);
@@ -230,22 +282,32 @@ int method_disk_status(struct api *api, const struct msgpack_object *params, str
 	if (s->mark.rc < 0)
 		return err_set(e, s->mark.rc == -EAGAIN || s->mark.rc == -EREMOTE ? PROTO_E_NOT_YET : PROTO_E_CONFLICT,
 			       "%s", s->mark.text);
-	pack_map(out);
-	pack_kv_bool(out, "ready", !s->is_marking);
-	pack_kv_bool(out, "frozen", s->mark.is_frozen);
-	pack_kv_u64(out, "window", WINDOW);
-	pack_key(out, "disks");
-	pack_array(out);
-	for (size_t i = 0; i < s->mark.n_disks; i++) {
-		pack_map(out);
-		pack_kv_str(out, "volume", s->mark.disks[i].name);
-		pack_kv_u64(out, "size", s->mark.disks[i].size);
-		pack_end(out);
-	}
-	pack_end(out);
-	pack_end(out);
+	result_pack(out, &disk_status_result, &(struct stream_status){s, !s->is_marking, WINDOW});
 	return 0;
 }
+
+struct exchange {
+	size_t taken, n;
+	const uint8_t *data;
+	bool has_ended;
+};
+
+static void put_data(const void *row, struct result_out *out)
+{
+	const struct exchange *x = row;
+
+	result_put_bin(out, x->data, x->n);
+}
+
+#define S struct exchange
+static const struct result_key disk_io_keys[] = {
+	{"taken", RESULT_INTEGER, FROM(taken), .help = "the bytes of `input` that the NBD server has accepted"},
+	{"data", RESULT_BINARY, .put = put_data, .help = "its output, at most 128 KiB"},
+	{"ended", RESULT_BOOLEAN, FROM(has_ended)},
+	{0},
+};
+#undef S
+const struct result disk_io_result = {"DiskExchange", disk_io_keys};
 
 /* The chunks are those of image transfers, because they share the peer links with leases. Returns what was taken. */
 static size_t relay(int fd, const uint8_t *input, size_t n, struct pack *out)
@@ -255,12 +317,8 @@ static size_t relay(int fd, const uint8_t *input, size_t n, struct pack *out)
 	ssize_t got = recv(fd, data, FETCH_CHUNK_BYTES, MSG_DONTWAIT);
 	bool has_ended = got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR);
 
-	pack_map(out);
-	pack_kv_u64(out, "taken", taken > 0 ? (uint64_t)taken : 0);
-	pack_key(out, "data");
-	pack_bin(out, data, got > 0 ? (size_t)got : 0);
-	pack_kv_bool(out, "ended", has_ended);
-	pack_end(out);
+	result_pack(out, &disk_io_result,
+		    &(struct exchange){taken > 0 ? (size_t)taken : 0, got > 0 ? (size_t)got : 0, data, has_ended});
 	free(data);
 	return taken > 0 ? (size_t)taken : 0;
 }

@@ -4,6 +4,7 @@
 
 #include "agent/api/requests/dry_run.h"
 #include "agent/api/requests/scope.h"
+#include "agent/api/requests/results.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -155,49 +156,78 @@ int method_check(struct api *api, const struct method *m, const struct principal
 	return check_keys(m, params, e) < 0 ? PROTO_E_INVALID : check_values(api, method_real(m), params, e);
 }
 
-static void describe_params(const struct param *table, struct pack *out)
+static void put_type(const void *row, struct result_out *out)
 {
-	for (const struct param *p = table; p && p->name; p++) {
-		pack_map(out);
-		pack_kv_str(out, "name", p->name);
-		pack_kv_str(out, "type", type_names[p->type]);
-		pack_kv_bool(out, "required", p->required);
-		pack_kv_str(out, "description", p->help);
-		pack_end(out);
-	}
+	const struct param *p = row;
+
+	result_put_text(out, type_names[p->type]);
 }
 
-int method_describe(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	(void)api;
-	(void)params;
-	(void)e;
-	pack_map(out);
-	pack_key(out, "methods");
-	pack_array(out);
-	for (size_t i = 0; method_at(i); i++) {
-		const struct method *m = method_at(i);
+#define S struct param
+static const struct result_key param_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"type", RESULT_STRING, .put = put_type, .values = "string|integer|boolean|binary|array|object"},
+	{"required", RESULT_BOOLEAN, FROM(required)},
+	{"description", RESULT_STRING | OR_NULL, FROM(help)},
+	{0},
+};
+#undef S
+static const struct result param_result = {"MethodParameter", param_keys};
 
-		pack_map(out);
-		pack_kv_str(out, "name", m->name);
-		pack_kv_str(out, "verb", verb_name(m->verb));
-		pack_kv_str(out, "kind", m->target);
-		pack_kv_str(out, "role", role_name(authorize_weakest_role(m->verb, m->target)));
-		pack_kv_bool(out, "projects", m->scope != SCOPE_CLUSTER);
-		pack_kv_bool(out, "internal", m->is_internal);
-		pack_kv_bool(out, "dry_run", has_dry_run(m));
-		pack_kv_str(out, "summary", m->summary);
-		pack_kv_str(out, "route", m->route);
-		pack_kv_str(out, "result", m->result ? m->result->name : NULL);
-		pack_key(out, "parameters");
-		pack_array(out);
-		describe_params(m->params, out);
-		describe_params(m->scope == SCOPE_FILTERED ? params_project : NULL, out);
-		describe_params(common_params(m), out);
-		pack_end(out);
-		pack_end(out);
-	}
-	pack_end(out);
-	pack_end(out);
+struct method_row {
+	const struct method *m;
+	const char *verb, *role, *result;
+	bool has_projects, has_dry_run;
+};
+
+static void put_params(const void *row, struct result_out *out)
+{
+	const struct method_row *r = row;
+	const struct param *tables[] = {r->m->params, r->m->scope == SCOPE_FILTERED ? params_project : nullptr,
+					common_params(r->m)};
+
+	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
+		for (const struct param *p = tables[i]; p && p->name; p++)
+			result_put_row(out, p);
+}
+
+#define S struct method_row
+static const struct result_key method_keys[] = {
+	{"name", RESULT_STRING, VIA(m, name)},
+	{"verb", RESULT_STRING, FROM(verb)},
+	{"kind", RESULT_STRING | OR_NULL, VIA(m, target)},
+	{"role", RESULT_STRING, FROM(role), .help = "the weakest that may call it"},
+	{"projects", RESULT_BOOLEAN, FROM(has_projects), .help = "a role in a project suffices"},
+	{"internal", RESULT_BOOLEAN, VIA(m, is_internal)},
+	{"dry_run", RESULT_BOOLEAN, FROM(has_dry_run), .help = "the method `dry_run.NAME` exists"},
+	{"summary", RESULT_STRING | OR_NULL, VIA(m, summary)},
+	{"route", RESULT_STRING | OR_NULL, VIA(m, route)},
+	{"result", RESULT_STRING | OR_NULL | MAY_LACK, FROM(result), .help = "its name; null for the empty result"},
+	{"parameters", RESULT_OBJECT | AS_LIST, .put = put_params, .of = &param_result},
+	{0},
+};
+#undef S
+static const struct result method_result = {"Method", method_keys};
+
+static void put_methods(const void *, struct result_out *out)
+{
+	const struct method *m;
+
+	for (size_t i = 0; (m = method_at(i)); i++)
+		result_put_row(out, &(struct method_row){m, verb_name(m->verb),
+							 role_name(authorize_weakest_role(m->verb, m->target)),
+							 m->result ? m->result->name : nullptr,
+							 m->scope != SCOPE_CLUSTER, has_dry_run(m)});
+}
+
+static const struct result_key method_list_keys[] = {
+	{"methods", RESULT_OBJECT | AS_LIST, .put = put_methods, .of = &method_result},
+	{0},
+};
+const struct result method_list_result = {"MethodList", method_list_keys};
+
+int method_describe(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
+{
+	result_pack(out, &method_list_result, api);
 	return 0;
 }

@@ -31,6 +31,11 @@
 #include "agent/api/objects/effects.h"
 #include "agent/api/apply/apply_result.h"
 #include "agent/api/vms/system_disk.h"
+#include "agent/api/requests/results.h"
+#include "agent/host/guests_results.h"
+#include "agent/host/console.h"
+#include "agent/devices/devices.h"
+#include "agent/image/images.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -433,7 +438,7 @@ const struct method core_methods[] = {
 	 .admits_console = true, .route = "GET /v1/status", .result = &cluster_status_result,
 	 .summary = "Read the cluster's health, nodes, VMs and volumes"},
 	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
-	 .scope = SCOPE_FILTERED, .summary = "Describe the methods"},
+	 .scope = SCOPE_FILTERED, .result = &method_list_result, .summary = "Describe the methods"},
 	{"resource.get", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_get,
 	 .scope = SCOPE_FILTERED, .result = &resource_result, .summary = "Read a resource"},
 	{"resource.list", METHOD_READ, VERB_READ, NULL, params_list, .is_strict = true, .list = resource_list,
@@ -479,7 +484,7 @@ const struct method core_methods[] = {
 	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain, .on_core = true,
 	 .result = &node_drain_result, .summary = "Let the node accept VMs again"},
 	{"node.devices", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .local = method_node_devices,
-	 .on_core = true, .summary = "List the node's USB and PCI hardware"},
+	 .on_core = true, .result = &devices_list_result, .summary = "List the node's USB and PCI hardware"},
 	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove,
 	 .summary = "Remove a dead or evacuated node from the cluster"},
 	{"volume.change", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_change,
@@ -495,7 +500,8 @@ const struct method core_methods[] = {
 	{"volume.released", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = method_volume_released,
 	 .on_core = true},
 	{"project.list", METHOD_READ, VERB_READ, PROJECT_KIND, .is_strict = true, .read = method_project_list,
-	 .scope = SCOPE_FILTERED, .summary = "List the projects, including default, with their usage and quotas"},
+	 .scope = SCOPE_FILTERED, .result = &project_list_result,
+	 .summary = "List the projects, including default, with their usage and quotas"},
 	{"network.list", METHOD_READ, VERB_READ, "network", .read = network_list, .scope = SCOPE_FILTERED,
 	 .result = &network_list_result, .summary = "List the networks"},
 	{"job.list", METHOD_READ, VERB_READ, "job", .is_strict = true, .read = method_job_list, .scope = SCOPE_FILTERED,
@@ -523,25 +529,27 @@ const struct method core_methods[] = {
 	{"volume.filled", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_filled,
 	 .on_core = true},
 	{"upload.begin", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_begin, .scope = SCOPE_FILTERED,
-	 .on_core = true, .summary = "Begin an upload"},
+	 .on_core = true, .result = &upload_begun_result, .summary = "Begin an upload"},
 	{"upload.data", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_data, .scope = SCOPE_FILTERED,
 	 .on_core = true, .summary = "Send a part of an upload"},
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED,
-	 .on_core = true, .summary = "Complete an upload"},
+	 .on_core = true, .result = &upload_ended_result, .summary = "Complete an upload"},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = method_events, .scope = SCOPE_FILTERED,
 	 .result = &events_result, .summary = "Read the event log"},
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = method_token_create,
-	 .applied = method_token_created, .summary = "Create a join token"},
+	 .applied = method_token_created, .result = &token_result, .summary = "Create a join token"},
 	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED,
 	 .result = &apply_result, .summary = "Create or update resources, in either shape"},
 	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete,
 	 .is_derived = kinds_own_vms, .scope = SCOPE_FILTERED, .summary = "Delete a resource"},
 	{"vm.console", METHOD_GUEST, VERB_OPERATE, "vm", params_console, .local = method_vm_console,
-	 .scope = SCOPE_NAMED, .admits_console = true, .on_core = true, .summary = "Read or write the serial console"},
+	 .scope = SCOPE_NAMED, .admits_console = true, .on_core = true, .result = &console_result,
+	 .summary = "Read or write the serial console"},
 	{"vm.agent", METHOD_GUEST, VERB_OPERATE, "vm", .params = params_agent, .scope = SCOPE_NAMED, .on_core = true,
-	 .summary = "Send a command to the QEMU guest agent"},
+	 .result = &guests_agent_result, .summary = "Send a command to the QEMU guest agent"},
 	{"vm.screen", METHOD_GUEST, VERB_OPERATE, "vm", params_screen, .is_strict = true, .local = method_vm_screen,
-	 .scope = SCOPE_NAMED, .admits_console = true, .on_core = true, .summary = "Exchange RFB data with the screen"},
+	 .scope = SCOPE_NAMED, .admits_console = true, .on_core = true, .result = &guests_screen_result,
+	 .summary = "Exchange RFB data with the screen"},
 	{"vm.observed", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_observed,
 	 .on_core = true},
 	{"vm.answers", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = vm_answers, .on_core = true},
@@ -561,6 +569,6 @@ const struct method core_methods[] = {
 	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved,
 	 .on_core = true},
 	{"node.add", METHOD_DERIVED, VERB_JOIN, "node", .is_internal = true, .change = method_node_add,
-	 .applied = method_node_added},
+	 .applied = method_node_added, .result = &node_added_result},
 	{0},
 };

@@ -5,6 +5,9 @@
 
 #include "agent/api/requests/methods.h"
 
+/* method_check.c: the result of api.describe. */
+extern const struct result method_list_result;
+
 /* Pack the key `results` into an open map: the schemas by name, as JSON text, which a reader parses only on demand. */
 void results_describe(struct pack *p);
 

@@ -46,6 +46,7 @@ void scope_enter(const char *project, struct change *c);
 const char *scope_name_vm(struct api *api, const char *project, const char *vm, char ret[SCOPE_VM_TEXT_BYTES]);
 
 /* kinds/project.c */
+extern const struct result project_list_result;
 int method_project_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 #endif

@@ -81,13 +81,27 @@ const char *promise_answer_name(enum promise_answer answer)
 	return names[answer];
 }
 
-void promise_pack(struct api *api, const struct promise *p, struct pack *out)
-{
-	const struct node_profile_spec *standby = p->standby ? node_profile(api->node, p->standby) : NULL;
-	char finding[NODE_TOLERANCE_BYTES];
+struct promise_row {
+	const char *answer;
+	const struct node_profile_spec *standby;
+	char cause[NODE_TOLERANCE_BYTES];
+};
 
-	promise_describe(p, finding);
-	pack_kv_str(out, "failover", promise_answer_name(p->answer));
-	pack_kv_str(out, "cause", finding[0] ? finding : NULL);
-	pack_kv_str(out, "standby", standby ? standby->name : NULL);
+#define S struct promise_row
+static const struct result_key promise_keys[] = {
+	{"failover", RESULT_STRING, FROM(answer), .values = "yes|unverified|no"},
+	{"cause", RESULT_STRING | OR_NULL, FROM(cause), .help = "unless `failover` is yes"},
+	{"standby", RESULT_STRING | OR_NULL, VIA(standby, name), .help = "the node at fault"},
+	{0},
+};
+#undef S
+const struct result promise_result = {"Promise", promise_keys};
+
+void promise_put(struct api *api, const struct promise *p, struct result_out *out)
+{
+	struct promise_row row = {.answer = promise_answer_name(p->answer),
+				  .standby = p->standby ? node_profile(api->node, p->standby) : nullptr};
+
+	promise_describe(p, row.cause);
+	result_put_row(out, &row);
 }

@@ -6,6 +6,7 @@
 
 #include "agent/api/api.h"
 #include "agent/node/risk.h"
+#include "proto/result.h"
 
 /* Returns the answer about the quorum alone. Without a cause, too few voters would be left. */
 struct promise promise_of_quorum(struct api *api, node_set_t failed);
@@ -22,8 +23,9 @@ void promise_describe(const struct promise *p, char ret[NODE_TOLERANCE_BYTES]);
 /* Returns "yes", "unverified" or "no". */
 const char *promise_answer_name(enum promise_answer answer);
 
-/* Add the keys `failover`, `cause` and `standby` to a map. */
-void promise_pack(struct api *api, const struct promise *p, struct pack *out);
+/* Put @p as the row of promise_result: the keys `failover`, `cause` and `standby`. */
+extern const struct result promise_result;
+void promise_put(struct api *api, const struct promise *p, struct result_out *out);
 
 /* routers.c: returns the links between members that pass through a VM, which are valid until the next call. */
 const struct routed_links *routers_find(struct api *api);

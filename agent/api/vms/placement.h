@@ -15,15 +15,18 @@ int method_vm_explain(struct api *api, const struct msgpack_object *params, stru
 int method_capacity_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_capacity_simulate(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
+extern const struct result explanation_result, capacity_result, simulation_result;
+
 /* clang-format off */
 #define PLACEMENT_METHODS \
 	{"vm.explain", METHOD_READ, VERB_READ, "vm", params_name, .is_strict = true, .read = method_vm_explain, \
-	 .scope = SCOPE_NAMED, .summary = "Explain which nodes can run the VM"}, \
+	 .scope = SCOPE_NAMED, .result = &explanation_result, .summary = "Explain which nodes can run the VM"}, \
 	{"capacity.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .read = method_capacity_show, \
-	 .route = "GET /v1/capacity", .summary = "Read the capacity, and what each failure would cost"}, \
+	 .route = "GET /v1/capacity", .result = &capacity_result, \
+	 .summary = "Read the capacity, and what each failure would cost"}, \
 	{"capacity.simulate", METHOD_READ, VERB_READ, "node", params_simulate, .is_strict = true, \
 	 .read = method_capacity_simulate, .route = "GET /v1/capacity/simulate", \
-	 .summary = "Predict a failure of nodes or zones"}
+	 .result = &simulation_result, .summary = "Predict a failure of nodes or zones"}
 /* clang-format on */
 
 /* ---- placement_admission.c ---- */
