@@ -4,6 +4,7 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/feature.h"
+#include "agent/api/kinds/secret.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -36,12 +37,32 @@ static void name_restarts(const struct plan *plan, struct change *)
 	free(users);
 }
 
+#define S struct secret_fetch
+static const struct result_key secret_fetch_keys[] = {
+	{"has_value", RESULT_BOOLEAN, FROM(has_value),
+	 .help = "these keys exist only if the value is fetched from outside"},
+	{"last_success", RESULT_TIME | OR_NULL, FROM(last_success)},
+	{"failures", RESULT_INTEGER, FROM(failures)},
+	{"error", RESULT_STRING | OR_NULL, FROM(error)},
+	{0},
+};
+#undef S
+const struct result secret_fetch_result = {"SecretFetch", secret_fetch_keys};
+
+static const struct result_key status_keys[] = {
+	{"", RESULT_KEYS | AS_STREAM | OR_ABSENT, .of = &secret_fetch_result},
+	{0},
+};
+static const struct result status_result = {"SecretStatus", status_keys};
+
 static void status(struct api *api, const char *name, struct pack *p)
 {
-	pack_map(p);
+	unsigned position = 0;
+
+	(void)result_pack_until(p, &status_result, nullptr, &position);
 	FEATURES_WITH (objects.pack_secret_status)
 		(*f)->objects.pack_secret_status(api, name, p);
-	pack_end(p);
+	(void)result_pack_until(p, &status_result, nullptr, &position);
 }
 
 /* Whoever may refer to a secret can have it sent somewhere, so that right is as restricted as writing. */
@@ -52,4 +73,5 @@ const struct kind_ops secret_ops = {
 	.validate = validate,
 	.accompany = name_restarts,
 	.status = status,
+	.status_result = &status_result,
 };

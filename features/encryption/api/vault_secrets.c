@@ -8,6 +8,7 @@
 #include "agent/api/kinds.h"
 #include "agent/api/alerts/troubles.h"
 #include "features/encryption/api/feature.h"
+#include "agent/api/kinds/secret.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -401,16 +402,14 @@ void vault_secrets_pack_status(struct api *api, const char *name, struct pack *p
 {
 	static const struct entry unknown;
 	const struct entry *e = find_entry(api, name);
-	char time[32];
 
 	if (!read_source(api, name, NULL))
 		return;
 	e = e ? e : &unknown;
-	clock_format(e->last_success, time, sizeof time);
-	pack_kv_bool(p, "has_value", store_resource_part(api->store, secret_kind.name, name, RESOURCE_SECRET, NULL));
-	pack_kv_str(p, "last_success", e->last_success ? time : NULL);
-	pack_kv_u64(p, "failures", e->failures);
-	pack_kv_str(p, "error", e->error[0] ? e->error : NULL);
+	result_pack_keys(
+		p, &secret_fetch_result,
+		&(struct secret_fetch){store_resource_part(api->store, secret_kind.name, name, RESOURCE_SECRET, NULL),
+				       e->last_success, e->failures, e->error});
 }
 
 void vault_secrets_find_alerts(struct trouble_list *l)

@@ -112,8 +112,10 @@ static void pointers_and_lists_are_followed(void **)
 	assert_packs(KEY("", RESULT_KEYS, FROM(part), .of = &part_result), row, "{'n':3}");
 	assert_packs(KEY("k", RESULT_OBJECT, .of = &same), row, "{'k':{'c':2}}");
 	assert_packs(KEY("k", RESULT_STRING | AS_LIST | OR_NULL, EACH(words, count)), row, "{'k':['a','']}");
-	assert_packs(KEY("k", RESULT_OBJECT | AS_LIST, EACH(parts, count), .of = &part_result), row, "{'k':[{'n':4},{'n':5}]}");
-	assert_packs(KEY("k", RESULT_OBJECT | AS_LIST, EACH_BEHIND(other, count), .of = &part_result), row, "{'k':[{'n':-1},{'n':2}]}");
+	assert_packs(KEY("k", RESULT_OBJECT | AS_LIST, EACH(parts, count), .of = &part_result), row,
+		     "{'k':[{'n':4},{'n':5}]}");
+	assert_packs(KEY("k", RESULT_OBJECT | AS_LIST, EACH_BEHIND(other, count), .of = &part_result), row,
+		     "{'k':[{'n':-1},{'n':2}]}");
 }
 
 static void empty_values_follow_the_modifiers(void **)
@@ -128,7 +130,8 @@ static void empty_values_follow_the_modifiers(void **)
 	assert_packs(KEY("k", RESULT_STRING | AS_LIST | OR_NULL, EACH(words, count)), ROW(), "{'k':null}");
 	assert_packs(KEY("k", RESULT_STRING | AS_LIST | OR_ABSENT, EACH(words, count)), ROW(), "{}");
 	assert_packs(KEY("k", RESULT_INTEGER | OR_UNKNOWN, FROM(small)), ROW(.small = -1), "{'k':null}");
-	assert_packs(KEY("k", RESULT_NUMBER | AS_LIST | OR_UNKNOWN, EACH(wide, count)), ROW(.wide = {NAN, 0}, .count = 2), "{'k':[null,0]}");
+	assert_packs(KEY("k", RESULT_NUMBER | AS_LIST | OR_UNKNOWN, EACH(wide, count)),
+		     ROW(.wide = {NAN, 0}, .count = 2), "{'k':[null,0]}");
 }
 
 static void conditions_omit_or_nullify(void **)
@@ -215,7 +218,8 @@ static void packing_stops_at_streams(void **)
 }
 
 /* Packs @row by @actual, and checks it against @claimed. */
-static void assert_contradicts(const struct result *actual, const struct row *row, const struct result *claimed, const char *expected)
+static void assert_contradicts(const struct result *actual, const struct row *row, const struct result *claimed,
+			       const char *expected)
 {
 	struct buf packed = {0};
 
@@ -227,23 +231,28 @@ static void assert_contradicts(const struct result *actual, const struct row *ro
 static void contradictions_are_found(void **)
 {
 	static const char mistyped[] = "R.k has another type or value\n";
-	const struct result *text = KEY("k", RESULT_STRING | OR_NULL, FROM(text)), *other = KEY("x", RESULT_INTEGER, FROM(big));
+	const struct result *text = KEY("k", RESULT_STRING | OR_NULL, FROM(text)),
+			    *other = KEY("x", RESULT_INTEGER, FROM(big));
 	const struct row *row = ROW(.text = "up", .words = {"a"}, .count = 1);
 
 	for (unsigned type = RESULT_TIME; type <= RESULT_OBJECT; type++)
 		assert_contradicts(text, row, KEY("k", type), mistyped);
 	assert_contradicts(KEY("k", RESULT_INTEGER, FROM(big)), row, KEY("k", RESULT_STRING), mistyped);
 	assert_contradicts(text, row, KEY("k", RESULT_STRING, .values = "down|up"), "");
-	assert_contradicts(text, row, KEY("k", RESULT_STRING, .values = "upper|u"), "R.k has another type or value: 'up'\n");
+	assert_contradicts(text, row, KEY("k", RESULT_STRING, .values = "upper|u"),
+			   "R.k has another type or value: 'up'\n");
 	assert_contradicts(text, ROW(), KEY("k", RESULT_STRING), "R.k is null\n");
 	assert_contradicts(text, row, KEY("k", RESULT_STRING | AS_LIST), "R.k is not a list\n");
-	assert_contradicts(KEY("k", RESULT_STRING | AS_LIST, EACH(words, count)), row, KEY("k", RESULT_INTEGER | AS_LIST), mistyped);
+	assert_contradicts(KEY("k", RESULT_STRING | AS_LIST, EACH(words, count)), row,
+			   KEY("k", RESULT_INTEGER | AS_LIST), mistyped);
 	assert_contradicts(other, row, text, "R.k is missing\nR.x is not declared\n");
 	assert_contradicts(other, row, nullptr, "(empty).x is not declared\n");
 	assert_contradicts(other, row, KEY("", RESULT_KEYS, .kind = "vm"), "");
 	assert_contradicts(other, row, KEY("", RESULT_KEYS | MAY_LACK, .of = &part_result), "R.x is not declared\n");
-	assert_contradicts(KEY("k", RESULT_OBJECT, .of = other), row, KEY("k", RESULT_OBJECT, .of = &part_result), "Part.n is missing\nPart.x is not declared\n");
-	assert_contradicts(KEY("k", RESULT_MAP, .put = put_map), row, KEY("k", RESULT_MAP, .of = KEY("n", RESULT_STRING)), "R.n has another type or value\n");
+	assert_contradicts(KEY("k", RESULT_OBJECT, .of = other), row, KEY("k", RESULT_OBJECT, .of = &part_result),
+			   "Part.n is missing\nPart.x is not declared\n");
+	assert_contradicts(KEY("k", RESULT_MAP, .put = put_map), row,
+			   KEY("k", RESULT_MAP, .of = KEY("n", RESULT_STRING)), "R.n has another type or value\n");
 	assert_faults(text, &(struct buf){.data = (uint8_t[]){1}, .len = 1}, "R is not a map\n");
 }
 
@@ -260,13 +269,16 @@ static void assert_schema_has(const struct result *r, const char *expected)
 
 static void schemas_follow_the_keys(void **)
 {
-	assert_schema_has(KEY("k", RESULT_TIME), "'required':['k'],'properties':{'k':{'type':'string','format':'date-time'}}");
+	assert_schema_has(KEY("k", RESULT_TIME),
+			  "'required':['k'],'properties':{'k':{'type':'string','format':'date-time'}}");
 	assert_schema_has(KEY("k", RESULT_STRING | MAY_LACK), "'required':[]");
 	assert_schema_has(KEY("k", RESULT_STRING | OR_NULL, .values = "a|b"), "'enum':['a','b',null],'nullable':true");
-	assert_schema_has(KEY("k", RESULT_OBJECT | AS_STREAM, .of = &part_result), "'type':'array','items':{'$ref':'#/components/schemas/Part'}");
+	assert_schema_has(KEY("k", RESULT_OBJECT | AS_STREAM, .of = &part_result),
+			  "'type':'array','items':{'$ref':'#/components/schemas/Part'}");
 	assert_schema_has(KEY("", RESULT_KEYS, .of = &part_result), "'required':['n']");
 	assert_schema_has(KEY("", RESULT_KEYS, WHEN(flag), .of = &part_result), "'required':[],'properties':{'n':");
-	assert_schema_has(KEY("k", RESULT_INTEGER, COLUMN(2, "K", COLUMN_SIZE)), "'x-kedge-column':{'position':2,'title':'K','format':'size'}");
+	assert_schema_has(KEY("k", RESULT_INTEGER, COLUMN(2, "K", COLUMN_SIZE)),
+			  "'x-kedge-column':{'position':2,'title':'K','format':'size'}");
 }
 
 int main(void)
