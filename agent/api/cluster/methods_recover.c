@@ -307,7 +307,7 @@ static const struct result_key recovery_plan_keys[] = {
 	{0},
 };
 #undef S
-const struct result recovery_plan_result = {"RecoveryPlan", recovery_plan_keys};
+const struct result recovery_plan_result = {"QuorumRecoveryPlan", recovery_plan_keys};
 
 int method_recovery_plan(struct api *api, const struct msgpack_object *, struct pack *out, struct err *e)
 {

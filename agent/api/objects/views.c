@@ -179,7 +179,7 @@ static const struct result_key node_load_keys[] = {
 	{0},
 };
 #undef S
-static const struct result node_load_result = {"NodeLoad", node_load_keys};
+static const struct result node_load_result = {"NodeResources", node_load_keys};
 
 #define S struct node_row
 static const struct result_key node_keys[] = {
