@@ -23,10 +23,12 @@ RPC_READS = {"vm.list": {}, "vm.show": {"name": "web"}, "volume.list": {}, "volu
              "vm.inside": {"name": "web"}, "vm.drops": {"name": "web"},
              "network.list": {}, "backup.list": {}, "backup.points": {"name": "web"},
              "resource.get": {"kind": "vm", "name": "web"}, "resource.list": {"kind": "vm"},
-             "resource.impact": {"kind": "vm", "name": "web"},
+             "capacity.simulate": {"fail": "n1"}, "project.list": {}, "get": {"kind": "vm"}, "api.describe": {},
+             "dry_run.vm.stop": {"name": "web"}, "resource.impact": {"kind": "vm", "name": "web"},
              "resource.health": {"objects": [{"kind": "vm", "name": name} for name in ("web", "missing")]}}
 # They need a parameter, a running VM or kedge-host.
-SKIPPED_PATHS = {"/v1/compliance/results", "/v1/vms/{name}/inside", "/v1/vms/{name}/drops",
+SKIPPED_PATHS = {"/v1/capacity/simulate",
+                 "/v1/compliance/results", "/v1/vms/{name}/inside", "/v1/vms/{name}/drops",
                  "/v1/nodes/{name}/block_devices", "/v1/nodes/{name}/last_selftest"}
 CLIENT_GENERATOR = harness.ROOT + "/build/servers/openapi-python-client"
 
