@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#define KEY(...)   (&(struct result){"R", (const struct result_key[]){{__VA_ARGS__}, {0}}})
+#define KEY(...)   (&(struct result){"R", (const struct result_key[]){{.name = __VA_ARGS__}, {0}}})
 #define ROW(...)   (&(struct row){__VA_ARGS__})
 #define ONE_SECOND "'1970-01-01T00:00:01.000Z'"
 

@@ -3,6 +3,7 @@
 #include "agent/api/objects/list_cache.h"
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/dry_run.h"
+#include "agent/api/requests/results.h"
 #include "store/database/trial.h"
 
 const struct err_keys *store_result_keys(const struct store_result *)
@@ -61,5 +62,9 @@ void console_request(struct console *, struct request *, const struct store_vm *
 }
 
 void images_request(struct images *, struct request *, const void *, const char *, const struct msgpack_object *)
+{
+}
+
+void results_audit(const struct method *, const struct msgpack_object *, const struct buf *)
 {
 }
