@@ -197,7 +197,7 @@ static void packing_stops_at_streams(void **)
 {
 	static const struct result_key keys[] = {
 		{"first", RESULT_INTEGER, FROM(count)},
-		{"items", RESULT_INTEGER | AS_STREAM},
+		{"items", .type = RESULT_INTEGER | AS_STREAM},
 		{"skipped", RESULT_INTEGER | AS_STREAM, WHEN(flag)},
 		{"", RESULT_KEYS | AS_STREAM, .of = &part_result},
 		{"last", RESULT_INTEGER, FROM(count)},

@@ -19,6 +19,10 @@ export type AccessList = {
   access: Access[]; outdated?: boolean;
 };
 
+export type ActiveExtents = {
+  bytes: number; size: number; limit_bytes: number;
+};
+
 export type Advice = {
   kind: 'vm' | 'volume' | 'image'; name: string; finding: 'idle' | 'oversized' | 'starved' | 'unused'; reason: string;
   command: string;
@@ -26,6 +30,11 @@ export type Advice = {
 
 export type AdviceList = {
   advice: Advice[]; vms_with_short_history: number; outdated?: boolean;
+};
+
+export type Alert = {
+  code: string; severity: 'warning' | 'critical'; object: string; text: string; since: string | null;
+  remedy: string | null; caused_by?: Cause; symptom_of?: string; silence?: Silence;
 };
 
 export type Assessment = {
@@ -36,6 +45,10 @@ export type Assessment = {
 export type AssessmentCheck = {
   section: string; id: string; pci_dss: string | null; title: string; result: 'passed' | 'failed' | 'manual';
   evidence: string; remedy: string | null;
+};
+
+export type Attachment = {
+  owner: string; serial: string; plugged: boolean;
 };
 
 export type AvailabilityReport = {
@@ -102,6 +115,15 @@ export type BudgetStatus = {
   spent: number | null;
 };
 
+export type CaRotation = {
+  rotations: number;
+};
+
+export type Capacity = {
+  nodes: NodeCapacity[]; zones: ZoneCapacity[]; n_plus_1: boolean; failover: 'yes' | 'unverified' | 'no';
+  may_fail: string; waiting_vms: number; admission: string; outdated?: boolean;
+};
+
 export type CapacityForecast = {
   start: number; step_sec: number; history_hours_min: number; resources: ResourceForecast[]; outdated?: boolean;
 };
@@ -112,6 +134,28 @@ export type Catalog = {
 
 export type CatalogImage = {
   name: string; description: string; directory: string; file: string; checksums: string;
+};
+
+export type Cause = {
+  code: string; object: string;
+};
+
+export type CertificateAuthority = {
+  id: string | null; expires: string | null; rotations: number; rotation: 'complete' | 'replacing' | 'waiting' | null;
+};
+
+export type CertificateEntry = {
+  kind: 'node' | 'witness' | 'admin' | 'user'; id: string | null; name: string; role: string | null;
+  project: string | null; node: string | null; state: 'valid' | 'expired' | 'revoked' | 'old-ca' | 'unpinned';
+  expires: string | null;
+};
+
+export type CertificateList = {
+  ca: CertificateAuthority; certificates: CertificateEntry[]; outdated?: boolean;
+};
+
+export type CertificateRevoked = {
+  id: string | null; name: string;
 };
 
 export type Change = {
@@ -140,6 +184,14 @@ export type CliLogins = {
   fingerprint: string; addresses: string[]; logins: CliLogin[]; outdated?: boolean;
 };
 
+export type ClusterStatus = {
+  cluster: string; id: string; term: number; leader: string | null; quorum: boolean; removed: boolean; nodes: Node[];
+  vms: VmStatus[]; volumes: VolumeStatus[]; problems: string[]; alerts: Alert[]; silences?: Silence[];
+  survives_node_failure?: boolean; failover?: 'yes' | 'unverified' | 'no' | null; may_fail: string | null;
+  node: string; applied: number; hash?: number; level: number; timing: string; level_rises: string | null;
+  level_waits_for: string[]; power?: PowerOperation | null; stale: boolean; outdated?: boolean;
+};
+
 export type ComplianceResult = {
   kind: string; name: string; project: string | null; result: 'passed' | 'violated' | 'exempted' | 'unchecked';
   evidence: string; skipped_disks?: string[]; exempt_until: string | null; exemption_reason: string | null;
@@ -151,6 +203,10 @@ export type ComplianceResultList = {
 
 export type ComplianceSummary = {
   policies: number; violations: number; exempted: number; outdated?: boolean;
+};
+
+export type ConsoleOutput = {
+  node: number; after: number; modified_ms: number; data: string; outdated?: boolean;
 };
 
 export type ContainerFiles = {
@@ -171,6 +227,14 @@ export type DeletedVolume = {
   name: string; size: number; erase: boolean;
 };
 
+export type DeviceOnNode = {
+  node: string; available: boolean; problem: string | null;
+};
+
+export type DeviceStatus = {
+  vm: string | null; nodes: DeviceOnNode[];
+};
+
 export type DirectoryAccount = {
   name: string; user?: string;
 };
@@ -185,11 +249,23 @@ export type DiskChange = {
   pool: string; disk: string; state: 'running' | 'done' | 'failed'; error: string | null; outdated?: boolean;
 };
 
+export type DiskExchange = {
+  taken: number; data: string; ended: boolean; outdated?: boolean;
+};
+
 export type DiskHealth = {
   name: string; model: string | null; serial: string | null; has_volumes: boolean; has_state: boolean;
   health: 'unknown' | 'ok' | 'warning' | 'degraded' | 'failed'; problem: string | null; failed_in?: string;
   health_age_sec: number | null; temperature_celsius: number | null; wear_percent: number | null;
   bad_sectors: number | null;
+};
+
+export type DiskStream = {
+  node: string; stream: number; outdated?: boolean;
+};
+
+export type DiskStreamStatus = {
+  ready: boolean; frozen: boolean; window: number; disks: StreamDisk[]; outdated?: boolean;
 };
 
 export type Document = {
@@ -203,6 +279,10 @@ export type DocumentList = {
 
 export type DomainController = {
   url: string; state: 'ready' | 'checking' | 'failing'; error: string | null;
+};
+
+export type DrainBlocker = {
+  vm: string; reason: string;
 };
 
 export type Drill = {
@@ -229,6 +309,20 @@ export type Effect = {
   effect: string; kind: string; name: string; text: string;
 };
 
+export type Event = {
+  id: number; time: string; kind: string; object: string; text: string; actor: string | null; project: string | null;
+  uid: number | null;
+};
+
+export type EventSelection = {
+  kind: string | null; name: string | null; uid: number | null; before?: number; since: string | null;
+  until: string | null; is_past: boolean;
+};
+
+export type Events = {
+  events: Event[]; selection?: EventSelection; outdated?: boolean;
+};
+
 export type Failover = {
   vm: string; from: string | null; to: string; time: string; phases: FailoverPhase[];
 };
@@ -239,6 +333,25 @@ export type FailoverList = {
 
 export type FailoverPhase = {
   name: 'lease-expiry' | 'takeover' | 'start' | 'boot'; start_ms: number; duration_ms: number | null;
+};
+
+export type FailureCost = {
+  failover: 'yes' | 'unverified' | 'no'; cause: string | null; standby: string | null; quorum: boolean;
+  stopped_vms: number; shortfall_bytes: number; overcommitted: string | null;
+};
+
+export type FailureOutcome = {
+  name: string; outcome: 'restarts' | 'stops' | 'freezes' | 'preempted'; from: string | null; to: string | null;
+  reason: string | null; failover: 'yes' | 'unverified' | 'no';
+};
+
+export type FailureSimulation = {
+  failed: string[]; quorum: boolean; tolerated: boolean; failover: 'yes' | 'unverified' | 'no'; cause: string | null;
+  standby: string | null; overcommitted: string | null; vms: FailureOutcome[]; outdated?: boolean;
+};
+
+export type FileCopies = {
+  nodes: number; nodes_down: number; copies: number[]; outdated?: boolean;
 };
 
 export type FixPrecondition = {
@@ -337,6 +450,10 @@ export type FleetUpdates = {
   pending: number | null; security: number | null; reboots: number;
 };
 
+export type GuestAgentAnswer = {
+  answer: string; outdated?: boolean;
+};
+
 export type GuestFileSystem = {
   mount: string; type: string | null; serial: string | null; used_bytes: number; total_bytes: number;
   space: 'fine' | 'low' | 'full';
@@ -356,6 +473,15 @@ export type HistorySeries = {
   values: (number | null)[]; peaks?: (number | null)[];
 };
 
+export type HostDevice = {
+  type: 'usb' | 'pci'; id: string; port: string | null; address: string | null; serial: string | null;
+  driver: string | null; iommu_group: string | null; description: string | null; device: string | null;
+};
+
+export type HostDeviceList = {
+  hardware: HostDevice[]; outdated?: boolean;
+};
+
 export type HostInterface = {
   name: string; type: string; state: 'up' | 'down' | 'no-carrier'; mac: string | null; mtu: number;
   speed_mbit: number | null; addresses: string[]; member_of: string | null; parent: string | null;
@@ -370,6 +496,15 @@ export type HostUpdateStatus = {
 export type IdentityProviderStatus = {
   type?: 'oidc' | 'ldap'; state?: 'ready' | 'checking' | 'failing' | 'disabled'; node?: string; error?: string | null;
   keys?: number; keys_fetched?: string | null; device_flow?: boolean; controllers?: DomainController[];
+};
+
+export type Image = {
+  name: string; project: string | null; digest: string; format: string; size: number; bytes: number;
+  copies_wanted: number; nodes: string[]; created: string; volumes?: string;
+};
+
+export type ImageList = {
+  images: Image[]; upload_project: string | null; outdated?: boolean;
 };
 
 export type ImageSourceStatus = {
@@ -453,6 +588,10 @@ export type JobList = {
   jobs: Job[]; outdated?: boolean;
 };
 
+export type JoinToken = {
+  token: string; expires: string; effects?: Effect[]; effects_omitted?: number;
+};
+
 export type KeptReplica = {
   name: string; discarded: boolean;
 };
@@ -478,6 +617,10 @@ export type LoginRevocation = {
   revoked: number; sessions: number; tokens: number; namesake?: string; people: RevokedPerson[];
 };
 
+export type LostVolume = {
+  name: string; outdated_replicas: string[]; newest_backup: string | null; backup_may_be_newer: boolean;
+};
+
 export type MaintenanceWindowStatus = {
   state: 'open' | 'scheduled' | 'ended'; opens: string | null; closes: string | null;
 };
@@ -485,6 +628,21 @@ export type MaintenanceWindowStatus = {
 export type ManagementAddressStatus = {
   state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
   url: string;
+};
+
+export type Method = {
+  name: string; verb: string; kind: string | null; role: string; projects: boolean; internal: boolean;
+  dry_run: boolean; summary: string | null; route: string | null; result?: string | null;
+  parameters: MethodParameter[];
+};
+
+export type MethodList = {
+  methods: Method[]; outdated?: boolean;
+};
+
+export type MethodParameter = {
+  name: string; type: 'string' | 'integer' | 'boolean' | 'binary' | 'array' | 'object'; required: boolean;
+  description: string | null;
 };
 
 export type MetricsHistory = {
@@ -503,10 +661,59 @@ export type MetricsTop = {
   vms: VmLoad[]; nodes: NodeLoad[]; volumes?: VolumeLoad[]; outdated?: boolean;
 };
 
+export type Migration = {
+  id: number; from: string | null; to: string | null;
+  state: 'syncing' | 'queued' | 'copying' | 'switching' | 'done' | 'failed'; percent: number; reason: string | null;
+  pause_ms: number | null; duration_ms: number | null;
+};
+
 export type MonthlyAvailability = {
   vm: string; uuid: string; project: string; deleted: boolean; month: string; availability: number;
   meets_target: boolean; interruptions: number; downtime_sec: number; expected_sec: number; planned_sec: number;
   stopped_sec: number; notes: NotedInterruption[]; marked_planned_sec: number;
+};
+
+export type NetworkOnNode = {
+  node: string; device: string | null; vlan: number | null; problem: string | null;
+};
+
+export type NetworkOverview = {
+  name: string; project: string | null; nodes: NetworkOnNode[]; vms: string[]; bridge?: string | null;
+  uplink?: string | null; vlan?: number | null; managed?: boolean | null; subnet?: string | null;
+  number?: number | null; encrypt?: boolean | null; gateway?: boolean | null; dhcp?: boolean | null;
+  'managed-range'?: string | null; description?: string | null; labels?: Record<string, string>;
+};
+
+export type NetworkOverviewList = {
+  networks: NetworkOverview[]; outdated?: boolean;
+};
+
+export type NetworkStatus = {
+  nodes: NetworkOnNode[];
+};
+
+export type Node = {
+  name: string; id: number; state: 'up' | 'draining' | 'suspect' | 'down' | 'asleep' | 'waking';
+  role: 'voter' | 'standby' | 'witness'; address: string; zone: string; labels: Record<string, string>;
+  leaving: boolean;
+  sleep: 'awake' | 'arming' | 'copying' | 'draining' | 'powering-off' | 'asleep' | 'waking' | 'missing';
+  leader: boolean; vms?: number; memory_bytes?: number; memory_free_bytes?: number; memory_foreign_bytes?: number;
+  cpus?: number; accel?: string; best_cpu?: string | null; version?: string;
+  guard?: 'realtime' | 'normal' | 'unknown' | 'none'; engine?: boolean; engine_unsound?: boolean;
+  agent_version?: string | null; engine_version?: string | null; guard_version?: string | null;
+  disk_free_bytes?: number; disk_room_bytes?: number; disk_promised_bytes?: number; applied?: number;
+  takeover_wait_ms?: number; unreliable?: string | null; time_us?: number; leased_address?: boolean;
+  silent_us?: number | null; problems?: string[];
+};
+
+export type NodeAdded = {
+  node: number; name: string; role: string; cluster: string; cluster_name: string;
+};
+
+export type NodeCapacity = {
+  name: string; zone: string; witness: boolean; available: boolean; flapping: boolean; failing: boolean; vms: number;
+  vcpus: number; vcpus_max: number; memory_assigned_bytes: number; memory_free_bytes: number;
+  disk_unprovisioned_bytes: number; failure: FailureCost;
 };
 
 export type NodeCheck = {
@@ -515,6 +722,11 @@ export type NodeCheck = {
 
 export type NodeCheckList = {
   checks: NodeCheck[]; time_us: number; outdated?: boolean;
+};
+
+export type NodeDetails = {
+  node: Node; drain_blockers?: DrainBlocker[]; departure?: 'safe' | 'pending' | 'blocked';
+  departure_reason?: string | null; outdated?: boolean;
 };
 
 export type NodeDisks = {
@@ -534,6 +746,10 @@ export type NodeHardware = {
   kernel: string; uptime_sec: number; interfaces: HostInterface[]; outdated?: boolean;
 };
 
+export type NodeList = {
+  nodes: Node[]; outdated?: boolean;
+};
+
 export type NodeLoad = {
   name: string; cpu: number | null; memory_used_bytes: number | null; memory_bytes: number | null;
 };
@@ -551,6 +767,10 @@ export type NodePower = {
   progress: string | null; failure: string | null; wake_tested: boolean; outdated?: boolean;
 };
 
+export type NodeProfileStatus = {
+  node_exists: boolean; paths?: Doc[];
+};
+
 export type NodeReference = {
   kind: string; name: string; text: string;
 };
@@ -558,8 +778,12 @@ export type NodeReference = {
 export type NodeRemoval = {
   node: string; up: boolean; down: boolean; leaving: boolean; obstacle: string | null;
   step: 'copy' | 'drain' | 'hand-over' | 'remove'; progress: string; nodes_left: number;
-  reduced_volumes: ReducedVolume[]; references: NodeReference[]; effects?: Effect[]; effects_omitted?: number;
-  outdated?: boolean;
+  reduced_volumes: ReducedVolume[]; references: NodeReference[]; confirmed?: boolean; effects?: Effect[];
+  effects_omitted?: number; outdated?: boolean;
+};
+
+export type NodeVerdict = {
+  name: string; zone: string; eligible: boolean; obstacle: string | null; reason: string | null;
 };
 
 export type NodeVersions = {
@@ -680,6 +904,49 @@ export type PoolList = {
   pools: Pool[]; outdated?: boolean;
 };
 
+export type PoolMove = {
+  copied_bytes: number; total_bytes: number; problem: string | null;
+};
+
+export type PowerCancelled = {
+  cancelled: boolean;
+};
+
+export type PowerOperation = {
+  id: string; operation: 'shutdown' | 'reboot'; active: boolean;
+  state: 'stopping' | 'stopped' | 'powering-off' | 'checking' | 'draining' | 'installing' | 'rebooting' | 'syncing' | 'confirming' | 'done' | 'failed' | 'cancelled';
+  node: string | null; pending: string[]; is_update: boolean; stays_off: boolean; keep_on: boolean; text: string;
+  since: string; deadline: string;
+};
+
+export type ProjectAmounts = {
+  vms: number; vcpus: number; memory: number; disk: number;
+};
+
+export type ProjectLimits = {
+  vms: number | null; vcpus: number | null; memory: number | null; disk: number | null;
+};
+
+export type ProjectOverview = {
+  name: string; defined: boolean; used: ProjectAmounts; quota: ProjectLimits; networks: string[]; devices: string[];
+  images: string[]; addresses: Doc[]; description: string; labels: Record<string, string>;
+};
+
+export type ProjectOverviewList = {
+  projects: ProjectOverview[]; outdated?: boolean;
+};
+
+export type ProjectStatus = {
+  used: ProjectAmounts;
+};
+
+export type QuorumRecoveryPlan = {
+  survivors: string[]; lost: string[]; may_be_locked: string[]; crashing: string[]; witnesses: string[];
+  survivor_ids: number[]; last_change: string | null; vms_on_lost_nodes: RecoveredVm[]; restarted_vms: RecoveredVm[];
+  lost_volumes: LostVolume[]; lost_images: string[]; lost_snapshots: string[]; has_backup_targets: boolean;
+  outdated?: boolean;
+};
+
 export type ReachDiagnosis = {
   name: string; direction: 'inbound' | 'outbound'; address: string | null; protocol: string; network: string | null;
   reachable: 'yes' | 'unverified' | 'no'; step: string | null; steps: ReachStep[]; outdated?: boolean;
@@ -687,6 +954,10 @@ export type ReachDiagnosis = {
 
 export type ReachStep = {
   step: string; result: 'passed' | 'unverified' | 'failed'; text: string;
+};
+
+export type RebootStarted = {
+  id: string; warnings: string[];
 };
 
 export type RebuildObject = {
@@ -697,6 +968,14 @@ export type RebuildObject = {
 export type RebuildPlan = {
   cluster: string; target: string; repository: string; point: string; time: string | null; not_included: string;
   objects: RebuildObject[]; omitted: number; outdated?: boolean;
+};
+
+export type RecoveredVm = {
+  name: string; node: string;
+};
+
+export type RecoveryProgress = {
+  done: boolean; outdated?: boolean;
 };
 
 export type ReducedVolume = {
@@ -726,6 +1005,13 @@ export type RenameApplied = {
   index: number;
 };
 
+export type Replica = {
+  node: string | null; state: 'in-sync' | 'damaged' | 'syncing' | 'stale' | 'leaving'; primary: boolean;
+  behind_bytes: number | null; seconds_left?: number; reachable: boolean; lost_power: boolean; kept: boolean;
+  complete: boolean; half_resynced: boolean; has_bytes: number | null; problem: string | null; pool: string;
+  move?: PoolMove;
+};
+
 export type Repository = {
   vm: string; uuid: string; target: string; cluster: string; repository: string; description?: string;
 };
@@ -744,8 +1030,16 @@ export type ResourceList = {
   resources: Resource[]; next: string | null; outdated?: boolean;
 };
 
+export type Restart = {
+  time: string; cause: string; text: string; planned: boolean;
+};
+
 export type RestartedVm = {
   vm: string; reason: string;
+};
+
+export type Restoring = {
+  absent_bytes?: number; damaged_bytes?: number; remaining_ms?: number;
 };
 
 export type RevokedPerson = {
@@ -762,6 +1056,18 @@ export type ScannedSystem = {
   unfixed?: number; unfixed_high?: number; findings?: string[];
 };
 
+export type ScreenOutput = {
+  stream: number; data: string; outdated?: boolean;
+};
+
+export type Scrub = {
+  running: boolean; at_bytes: number; bad_blocks: number; passes: number;
+};
+
+export type SecretStatus = {
+  has_value?: boolean; last_success?: string | null; failures?: number; error?: string | null;
+};
+
 export type SelftestFinding = {
   node: string; check: string; result: 'ok' | 'unknown' | 'warning' | 'failed'; detail: string; remedy: string | null;
 };
@@ -773,6 +1079,10 @@ export type SelftestReport = {
 
 export type ServiceTarget = {
   name: string; state: 'up' | 'down' | 'checking' | 'withheld'; reason: string | null;
+};
+
+export type Silence = {
+  code: string; object: string; until: string; by: string; reason: string; node?: string; window?: string;
 };
 
 export type SiteMember = {
@@ -795,6 +1105,10 @@ export type SiteObject = {
   blocked: boolean;
 };
 
+export type SitePower = {
+  power: PowerOperation | null; outdated?: boolean;
+};
+
 export type SiteRecord = {
   time: string; duration_ms: number;
 };
@@ -803,8 +1117,16 @@ export type SiteRemark = {
   plan: string; kind: string; name: string; problem: string | null;
 };
 
+export type SiteShutdown = {
+  id: string; manual: string[];
+};
+
 export type SiteVersions = {
   nodes: NodeVersions[]; witness?: WitnessVersion; outdated?: boolean;
+};
+
+export type SkippedEntry = {
+  entry: number; skipped: boolean; outdated?: boolean;
 };
 
 export type SnapshotAdoption = {
@@ -837,6 +1159,10 @@ export type StrandedVolume = {
   newest_backup: string | null; text: string;
 };
 
+export type StreamDisk = {
+  volume: string; size: number;
+};
+
 export type TakenVolume = {
   disk: string; firmware?: boolean; volume: string; used: string | null; created: string | null; age_sec: number;
 };
@@ -862,6 +1188,11 @@ export type TaskList = {
   active: number; tasks: Task[]; outdated?: boolean;
 };
 
+export type Timing = {
+  profile: 'lan' | 'wan'; changing: boolean; round_trip_max_ms: number; election_ms: number; lease_ms: number;
+  takeover_ms: number; outdated?: boolean;
+};
+
 export type TotpOffer = {
   secret: string; uri: string; qr: string[]; outdated?: boolean;
 };
@@ -880,6 +1211,15 @@ export type UnusedFiles = {
   id: string; content: 'replica' | 'incomplete' | 'damaged' | 'snapshots' | 'unknown'; is_set_aside: boolean;
   volume: string | null; vm: string | null; project: string | null; from_node: string | null;
   from_cluster: string | null; encrypted: boolean; size_bytes: number; used_bytes: number; written: string | null;
+};
+
+export type Upload = {
+  digest: string; bytes: number; name?: string; size?: number; format?: string; copies?: number; needs_uefi?: boolean;
+  has_check?: boolean; volumes?: string; node: string; outdated?: boolean;
+};
+
+export type UploadBegun = {
+  max_zeroes: number; outdated?: boolean;
 };
 
 export type UsageDay = {
@@ -919,6 +1259,19 @@ export type UserTokenStatus = {
   valid_until: string;
 };
 
+export type VmAttachment = {
+  volume: string; owner: string; serial: string; plugged: boolean;
+};
+
+export type VmDetails = {
+  vm: VmStatus; detaching?: string[]; outdated?: boolean;
+};
+
+export type VmExplanation = {
+  name: string; state: string; node: string | null; reason: string; failover: FailureOutcome | null;
+  nodes: NodeVerdict[]; outdated?: boolean;
+};
+
 export type VmInside = {
   time: string | null; os: string | null; kernel: string | null; memory_bytes?: number;
   memory_available_bytes?: number; file_systems: GuestFileSystem[]; console: string | null; outdated?: boolean;
@@ -948,8 +1301,45 @@ export type VmStarted = {
   warning?: string;
 };
 
+export type VmStatus = {
+  name: string; project: string | null; want: 'running' | 'stopped';
+  state: 'stopped' | 'starting' | 'running' | 'frozen' | 'stopping' | 'waiting' | 'unknown';
+  guest: 'stopped' | 'down' | 'unknown' | 'booting' | 'not-responding' | 'up'; node: string | null;
+  attachments?: VmAttachment[]; reason: string; reason_code?: string; program_ended: boolean; settled: boolean;
+  deleting: boolean; isolated?: boolean; generation: number; vcpus: number; memory_bytes: number; kernel: string;
+  initrd: string; kernel_digest: string | null; initrd_digest: string | null; cmdline: string; priority: number;
+  uuid: string; mac: string; macs?: string[]; shutdown_timeout_sec?: number; forced_off?: boolean;
+  unmounted_volumes?: string; answers_at: string | null; since: string; booted?: string | null;
+  last_restart?: Restart | null; fails: number; next_start: string | null; migration: Migration | null;
+  machine: string; sockets?: number | null; cpu?: string | null; nested?: boolean | null; size?: string | null;
+  hardware?: number | null; devices?: string | null; firmware?: string | null; 'secure-boot'?: boolean | null;
+  tpm?: boolean | null; 'find-loader'?: boolean | null; 'bios-uuid'?: string | null; 'bios-serial'?: string | null;
+  com1?: string | null; clock?: string | null; hyperv?: boolean | null; rng?: boolean | null; cdrom?: string[];
+  'boot-order'?: { device?: string }[]; 'on-shutdown'?: string | null; 'shutdown-timeout'?: string | null;
+  check?: { type?: string; port?: number; path?: string; host?: string; interval?: string; timeout?: string; failures?: number; 'start-period'?: string } | null;
+  'takeover-wait'?: string | null; 'volume-slots'?: number | null;
+  networks?: { network?: string; mac?: string; slot?: number; address?: string; prefix?: number; gateway?: string; dns?: { server?: string }[]; search?: { domain?: string }[]; aliases?: { alias?: string }[]; unplugged?: boolean; trunk?: { vlan?: string }[]; 'any-mac'?: boolean; forwards?: boolean; 'extra-addresses'?: { address?: string }[]; model?: string; 'pci-slot'?: number }[];
+  'dhcp-by-mac'?: boolean | null;
+  firewall?: { from?: string; to?: string; ports?: { port?: string }[]; protocol?: string; deny?: boolean }[];
+  'filter-ping'?: boolean | null; internal?: boolean | null; passthrough?: string[];
+  placement?: { nodes?: string[]; zones?: string[]; 'node-labels'?: Record<string, string>; 'prefer-labels'?: Record<string, string>; affinity?: { group?: string; mode?: string; scope?: string }; 'anti-affinity'?: { group?: string; mode?: string; scope?: string }; 'spread-replicas'?: boolean; preemptible?: boolean; 'skip-balancing'?: boolean; after?: string[]; 'after-healthy'?: string[]; 'after-completed'?: string[]; 'after-delay'?: string; 'after-timeout'?: string } | null;
+  qos?: { 'cpu-weight'?: number; 'cpu-limit'?: number; 'cpu-pins'?: string; 'disk-iops'?: number; 'disk-bandwidth'?: number; 'network-bandwidth'?: number; 'free-page-reporting'?: boolean; 'parallel-io'?: boolean } | null;
+  scaling?: { 'max-vcpus'?: number; 'max-memory'?: number; automatic?: boolean; 'min-vcpus'?: number; 'min-memory'?: number; period?: string } | null;
+  'network-config'?: string | null; login?: { user?: string; 'ssh-keys'?: { key?: string }[] } | null;
+  container?: { image?: string; digest?: string; entrypoint?: string; command?: { argument?: string }[]; env?: { variable?: string }[]; secrets?: { secret?: string }[]; mounts?: { mount?: string }[]; files?: { path?: string; source?: string; mode?: string }[]; 'volume-size'?: number; user?: string; workdir?: string; healthcheck?: string; check?: { command?: { argument?: string }[]; interval?: string; timeout?: string; 'start-period'?: string; 'start-interval'?: string; retries?: number }; restart?: string; 'max-retries'?: number; hosts?: { host?: string }[]; space?: number; root?: string; 'root-version'?: number; volumes?: { volume?: string }[]; 'disk-limit'?: number; hostname?: string; init?: boolean; 'stop-signal'?: string; 'shm-size'?: number; tmpfs?: { tmpfs?: string }[]; sysctls?: { sysctl?: string }[]; dns?: { server?: string }[]; groups?: { group?: string }[]; 'entrypoint-words'?: number; services?: { name?: string; image?: string; digest?: string; settings?: string }[]; repair?: string } | null;
+  protect?: boolean | null; description?: string | null; labels?: Record<string, string>;
+};
+
+export type VmStatusList = {
+  vms: VmStatus[]; outdated?: boolean;
+};
+
 export type VmUndeleted = {
   name: string; uuid: string; effects?: Effect[]; effects_omitted?: number;
+};
+
+export type VolumeDetails = {
+  volume: VolumeStatus; newest_backup: string | null; outdated?: boolean;
 };
 
 export type VolumeLoad = {
@@ -959,6 +1349,21 @@ export type VolumeLoad = {
 
 export type VolumeSetAside = {
   to: string;
+};
+
+export type VolumeStatus = {
+  name: string; project: string | null; id: string; size: number; grow_to: number | null; epoch: number;
+  primary: string | null; exported: boolean; vm: string | null; detaching: boolean; attachment?: Attachment;
+  export_node?: string | null; export_placed?: boolean; image: string | null; encrypted: boolean; pool: string;
+  filling: boolean; restoring?: Restoring; replicas_wanted: number; nodes_wanted: string[]; replicas: Replica[];
+  led: boolean; served: boolean; degraded_since: string | null; problem: string | null; undecided_blocks: number;
+  unreadable_blocks: number; repaired_blocks: number; unverified_at: string | null; scrub?: Scrub;
+  active?: ActiveExtents; protect?: boolean | null; backup?: boolean | null; 'active-size'?: number | null;
+  'small-sectors'?: boolean | null; description?: string | null; labels?: Record<string, string>;
+};
+
+export type VolumeStatusList = {
+  volumes: VolumeStatus[]; outdated?: boolean;
 };
 
 export type VpnStatus = {
@@ -986,9 +1391,13 @@ export type WitnessVersion = {
   name: string; version: string | null;
 };
 
+export type ZoneCapacity = {
+  name: string; failure: FailureCost;
+};
+
 export interface Results {
   'access.list': AccessList; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
-  'alert.unsilence': Record<string, never>; 'api.describe': Record<string, never>; 'apply': Changes;
+  'alert.unsilence': Record<string, never>; 'api.describe': MethodList; 'apply': Changes;
   'audit.list': Record<string, never>; 'audit.verify': Record<string, never>;
   'availability.report': AvailabilityReport; 'backup-target.test': TargetTest; 'backup.adopt': SnapshotAdoption;
   'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId; 'backup.export': JobId;
@@ -996,95 +1405,90 @@ export interface Results {
   'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList; 'backup.prune': JobId;
   'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId; 'backup.run': JobId;
   'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
-  'capacity.forecast': CapacityForecast; 'capacity.show': Record<string, never>;
-  'capacity.simulate': Record<string, never>; 'cert.list': Record<string, never>; 'cert.pin': Record<string, never>;
-  'cert.record': Record<string, never>; 'cert.revoke': Record<string, never>; 'cert.rotate_ca': Record<string, never>;
-  'compliance.assess': Assessment; 'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList;
-  'compliance.scan': JobId; 'compliance.summary': ComplianceSummary; 'compliance.vulnerabilities': ScanReport;
-  'delete': Record<string, never>; 'directory-user.reset': DirectoryAccount;
-  'directory-user.unlock': DirectoryAccount; 'disk.close': Record<string, never>; 'disk.io': Record<string, never>;
-  'disk.open': Record<string, never>; 'disk.status': Record<string, never>; 'dry_run.alert.silence': DryRun;
-  'dry_run.alert.unsilence': DryRun; 'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun;
-  'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun;
-  'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun; 'dry_run.backup.prune': DryRun;
-  'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun; 'dry_run.backup.rollback': DryRun;
-  'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun; 'dry_run.cert.pin': DryRun;
-  'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun; 'dry_run.cert.rotate_ca': DryRun;
-  'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun; 'dry_run.directory-user.reset': DryRun;
-  'dry_run.directory-user.unlock': DryRun; 'dry_run.encryption.rewrap': DryRun;
-  'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun; 'dry_run.fleet-site.token': DryRun;
-  'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun; 'dry_run.image.capture': DryRun;
-  'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun; 'dry_run.image.install': DryRun;
-  'dry_run.image.rm': DryRun; 'dry_run.incident.annotate': DryRun; 'dry_run.job.cancel': DryRun;
-  'dry_run.login.revoke': DryRun; 'dry_run.node.abandon': DryRun; 'dry_run.node.clear_disk_errors': DryRun;
-  'dry_run.node.create_pool': DryRun; 'dry_run.node.discard_kept': DryRun; 'dry_run.node.drain': DryRun;
-  'dry_run.node.evacuate': DryRun; 'dry_run.node.fence_ack': DryRun; 'dry_run.node.mount_pool': DryRun;
-  'dry_run.node.reboot': DryRun; 'dry_run.node.remove': DryRun; 'dry_run.node.set_aside': DryRun;
-  'dry_run.node.shutdown': DryRun; 'dry_run.node.sleep': DryRun; 'dry_run.node.take_back': DryRun;
-  'dry_run.node.wake': DryRun; 'dry_run.patch-plan.cancel': DryRun; 'dry_run.pool.import': DryRun;
-  'dry_run.site.cancel_reboot': DryRun; 'dry_run.site.end_test': DryRun; 'dry_run.site.failover': DryRun;
-  'dry_run.site.handover': DryRun; 'dry_run.site.reboot': DryRun; 'dry_run.site.rebuild': DryRun;
-  'dry_run.site.resume': DryRun; 'dry_run.site.shutdown': DryRun; 'dry_run.site.sync': DryRun;
-  'dry_run.site.test': DryRun; 'dry_run.timing.set': DryRun; 'dry_run.token.create': DryRun;
-  'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun; 'dry_run.user.unlock': DryRun;
-  'dry_run.vm-set.drained': DryRun; 'dry_run.vm.cancel_move': DryRun; 'dry_run.vm.encrypt': DryRun;
-  'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun; 'dry_run.vm.move': DryRun;
-  'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
+  'capacity.forecast': CapacityForecast; 'capacity.show': Capacity; 'capacity.simulate': FailureSimulation;
+  'cert.list': CertificateList; 'cert.pin': Record<string, never>; 'cert.record': Record<string, never>;
+  'cert.revoke': CertificateRevoked; 'cert.rotate_ca': CaRotation; 'compliance.assess': Assessment;
+  'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList; 'compliance.scan': JobId;
+  'compliance.summary': ComplianceSummary; 'compliance.vulnerabilities': ScanReport; 'delete': Record<string, never>;
+  'directory-user.reset': DirectoryAccount; 'directory-user.unlock': DirectoryAccount;
+  'disk.close': Record<string, never>; 'disk.io': DiskExchange; 'disk.open': DiskStream;
+  'disk.status': DiskStreamStatus; 'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun;
+  'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun;
+  'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun;
+  'dry_run.backup.forget': DryRun; 'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun;
+  'dry_run.backup.restore': DryRun; 'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun;
+  'dry_run.backup.verify': DryRun; 'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun;
+  'dry_run.cert.revoke': DryRun; 'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun;
+  'dry_run.delete': DryRun; 'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
+  'dry_run.encryption.rewrap': DryRun; 'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun;
+  'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun;
+  'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun;
+  'dry_run.image.install': DryRun; 'dry_run.image.rm': DryRun; 'dry_run.incident.annotate': DryRun;
+  'dry_run.job.cancel': DryRun; 'dry_run.login.revoke': DryRun; 'dry_run.node.abandon': DryRun;
+  'dry_run.node.clear_disk_errors': DryRun; 'dry_run.node.create_pool': DryRun; 'dry_run.node.discard_kept': DryRun;
+  'dry_run.node.drain': DryRun; 'dry_run.node.evacuate': DryRun; 'dry_run.node.fence_ack': DryRun;
+  'dry_run.node.mount_pool': DryRun; 'dry_run.node.reboot': DryRun; 'dry_run.node.remove': DryRun;
+  'dry_run.node.set_aside': DryRun; 'dry_run.node.shutdown': DryRun; 'dry_run.node.sleep': DryRun;
+  'dry_run.node.take_back': DryRun; 'dry_run.node.wake': DryRun; 'dry_run.patch-plan.cancel': DryRun;
+  'dry_run.pool.import': DryRun; 'dry_run.site.cancel_reboot': DryRun; 'dry_run.site.end_test': DryRun;
+  'dry_run.site.failover': DryRun; 'dry_run.site.handover': DryRun; 'dry_run.site.reboot': DryRun;
+  'dry_run.site.rebuild': DryRun; 'dry_run.site.resume': DryRun; 'dry_run.site.shutdown': DryRun;
+  'dry_run.site.sync': DryRun; 'dry_run.site.test': DryRun; 'dry_run.timing.set': DryRun;
+  'dry_run.token.create': DryRun; 'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun;
+  'dry_run.user.unlock': DryRun; 'dry_run.vm-set.drained': DryRun; 'dry_run.vm.cancel_move': DryRun;
+  'dry_run.vm.encrypt': DryRun; 'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun;
+  'dry_run.vm.move': DryRun; 'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
   'dry_run.vm.restart': DryRun; 'dry_run.vm.start': DryRun; 'dry_run.vm.stop': DryRun; 'dry_run.vm.undelete': DryRun;
   'dry_run.volume.attach': DryRun; 'dry_run.volume.detach': DryRun; 'dry_run.volume.encrypt': DryRun;
   'dry_run.volume.export': DryRun; 'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun;
   'dry_run.volume.unexport': DryRun; 'dry_run.volume.unlock': DryRun; 'dry_run.volume.verify': DryRun;
   'encryption.recovery_key': Record<string, never>; 'encryption.rewrap': Record<string, never>;
-  'encryption.status': Record<string, never>; 'events': Record<string, never>; 'failover.list': FailoverList;
+  'encryption.status': Record<string, never>; 'events': Events; 'failover.list': FailoverList;
   'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
   'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
   'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
   'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList; 'image.capture': JobId;
-  'image.catalog': Catalog; 'image.convert': JobId; 'image.download': JobId; 'image.have': Record<string, never>;
-  'image.install': JobId; 'image.list': Record<string, never>; 'image.rm': Record<string, never>;
+  'image.catalog': Catalog; 'image.convert': JobId; 'image.download': JobId; 'image.have': FileCopies;
+  'image.install': JobId; 'image.list': ImageList; 'image.rm': Record<string, never>;
   'incident.annotate': Record<string, never>; 'incident.list': IncidentList; 'incident.show': IncidentReport;
   'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': Record<string, never>;
   'login.end': Record<string, never>; 'login.list': CliLogins; 'login.revoke': LoginRevocation;
   'metrics': MetricsText; 'metrics.history': MetricsHistory; 'metrics.top': MetricsTop;
-  'network.list': Record<string, never>; 'node.abandon': Abandonment; 'node.address': Record<string, never>;
+  'network.list': NetworkOverviewList; 'node.abandon': Abandonment; 'node.address': Record<string, never>;
   'node.block_devices': BlockDeviceList; 'node.check_updates': Record<string, never>;
-  'node.clear_disk_errors': ClearedDiskErrors; 'node.create_pool': DiskChange; 'node.devices': Record<string, never>;
+  'node.clear_disk_errors': ClearedDiskErrors; 'node.create_pool': DiskChange; 'node.devices': HostDeviceList;
   'node.discard_kept': KeptReplicaList; 'node.disks': NodeDisks; 'node.drain': NodeDrain;
   'node.evacuate': Record<string, never>; 'node.fence_ack': Record<string, never>; 'node.hardware': NodeHardware;
-  'node.last_selftest': SelftestReport; 'node.list': Record<string, never>; 'node.logs': NodeLog;
-  'node.mount_pool': DiskChange; 'node.packages': NodePackages; 'node.power': NodePower;
-  'node.reboot': Record<string, never>; 'node.removal': NodeRemoval; 'node.remove': Record<string, never>;
-  'node.selftest': NodeCheckList; 'node.set_aside': Record<string, never>; 'node.show': Record<string, never>;
-  'node.shutdown': Record<string, never>; 'node.sleep': NodePower; 'node.start_selftest': SelftestReport;
-  'node.take_back': Record<string, never>; 'node.undrain': NodeDrain; 'node.wake': NodePower;
-  'notification.test': NotificationTest; 'patch-plan.cancel': Record<string, never>; 'patch-plan.run': PatchRun;
-  'pool.import': PoolImport; 'pool.list': PoolList; 'pool.show': PoolList; 'project.list': Record<string, never>;
-  'recovery.plan': Record<string, never>; 'recovery.run': Record<string, never>;
-  'recovery.skip': Record<string, never>; 'rehearsal.list': RehearsalList; 'rehearsal.start': RehearsalRound;
+  'node.last_selftest': SelftestReport; 'node.list': NodeList; 'node.logs': NodeLog; 'node.mount_pool': DiskChange;
+  'node.packages': NodePackages; 'node.power': NodePower; 'node.reboot': RebootStarted; 'node.removal': NodeRemoval;
+  'node.remove': Record<string, never>; 'node.selftest': NodeCheckList; 'node.set_aside': Record<string, never>;
+  'node.show': NodeDetails; 'node.shutdown': RebootStarted; 'node.sleep': NodePower;
+  'node.start_selftest': SelftestReport; 'node.take_back': Record<string, never>; 'node.undrain': NodeDrain;
+  'node.wake': NodePower; 'notification.test': NotificationTest; 'patch-plan.cancel': Record<string, never>;
+  'patch-plan.run': PatchRun; 'pool.import': PoolImport; 'pool.list': PoolList; 'pool.show': PoolList;
+  'project.list': ProjectOverviewList; 'recovery.plan': QuorumRecoveryPlan; 'recovery.run': RecoveryProgress;
+  'recovery.skip': SkippedEntry; 'rehearsal.list': RehearsalList; 'rehearsal.start': RehearsalRound;
   'resource.apply': Changes; 'resource.get': Resource; 'resource.health': HealthList; 'resource.impact': Impact;
-  'resource.list': ResourceList; 'site.cancel_reboot': Record<string, never>; 'site.end_test': JobId;
-  'site.failover': JobId; 'site.handover': JobId; 'site.reboot': Record<string, never>; 'site.rebuild': JobId;
-  'site.rebuild_plan': RebuildPlan; 'site.resume': Record<string, never>; 'site.show': Record<string, never>;
-  'site.shutdown': Record<string, never>; 'site.sync': JobId; 'site.test': JobId; 'site.versions': SiteVersions;
-  'site.vms': SiteMembers; 'source.sync': Record<string, never>; 'stack.list': Record<string, never>;
-  'status': Record<string, never>; 'task.list': TaskList; 'timing.set': Record<string, never>;
-  'timing.show': Record<string, never>; 'token.create': Record<string, never>; 'token.seed': Record<string, never>;
-  'usage.report': UsageReport; 'user.activity': Record<string, never>; 'user.change_password': UserCredential;
-  'user.enrol_totp': UserCredential; 'user.grant': UserCredential; 'user.new_totp': TotpOffer;
-  'user.password': UserCredential; 'user.remove_totp': UserCredential; 'user.reset_totp': UserCredential;
-  'user.set_totp': UserCredential; 'user.token': UserCredential; 'user.unlock': Record<string, never>;
-  'vm-set.drained': Record<string, never>; 'vm.agent': Record<string, never>; 'vm.cancel_move': Record<string, never>;
-  'vm.console': Record<string, never>; 'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList;
-  'vm.encrypt': Record<string, never>; 'vm.erase': Impact; 'vm.explain': Record<string, never>;
-  'vm.files': ContainerFiles; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
-  'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>; 'vm.list': Record<string, never>;
-  'vm.move': Record<string, never>; 'vm.patch': PatchRun; 'vm.reach': ReachDiagnosis;
-  'vm.reconnect': Record<string, never>; 'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>;
-  'vm.restart': Record<string, never>; 'vm.screen': Record<string, never>; 'vm.show': Record<string, never>;
-  'vm.start': VmStarted; 'vm.stop': Record<string, never>; 'vm.undelete': VmUndeleted;
-  'volume.attach': Record<string, never>; 'volume.detach': Record<string, never>;
+  'resource.list': ResourceList; 'site.cancel_reboot': PowerCancelled; 'site.end_test': JobId; 'site.failover': JobId;
+  'site.handover': JobId; 'site.reboot': RebootStarted; 'site.rebuild': JobId; 'site.rebuild_plan': RebuildPlan;
+  'site.resume': PowerCancelled; 'site.show': SitePower; 'site.shutdown': SiteShutdown; 'site.sync': JobId;
+  'site.test': JobId; 'site.versions': SiteVersions; 'site.vms': SiteMembers; 'source.sync': Record<string, never>;
+  'stack.list': Record<string, never>; 'status': ClusterStatus; 'task.list': TaskList; 'timing.set': Timing;
+  'timing.show': Timing; 'token.create': JoinToken; 'token.seed': Record<string, never>; 'usage.report': UsageReport;
+  'user.activity': Record<string, never>; 'user.change_password': UserCredential; 'user.enrol_totp': UserCredential;
+  'user.grant': UserCredential; 'user.new_totp': TotpOffer; 'user.password': UserCredential;
+  'user.remove_totp': UserCredential; 'user.reset_totp': UserCredential; 'user.set_totp': UserCredential;
+  'user.token': UserCredential; 'user.unlock': Record<string, never>; 'vm-set.drained': Record<string, never>;
+  'vm.agent': GuestAgentAnswer; 'vm.cancel_move': Record<string, never>; 'vm.console': ConsoleOutput;
+  'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList; 'vm.encrypt': Record<string, never>; 'vm.erase': Impact;
+  'vm.explain': VmExplanation; 'vm.files': ContainerFiles; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
+  'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>; 'vm.list': VmStatusList; 'vm.move': Migration;
+  'vm.patch': PatchRun; 'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>;
+  'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>;
+  'vm.screen': ScreenOutput; 'vm.show': VmDetails; 'vm.start': VmStarted; 'vm.stop': Record<string, never>;
+  'vm.undelete': VmUndeleted; 'volume.attach': Record<string, never>; 'volume.detach': Record<string, never>;
   'volume.encrypt': Record<string, never>; 'volume.export': Record<string, never>;
-  'volume.force': Record<string, never>; 'volume.list': Record<string, never>; 'volume.set_aside': VolumeSetAside;
-  'volume.show': Record<string, never>; 'volume.unexport': Record<string, never>;
-  'volume.unlock': Record<string, never>; 'volume.verify': Record<string, never>; 'web.show': NodeWebServer;
+  'volume.force': Record<string, never>; 'volume.list': VolumeStatusList; 'volume.set_aside': VolumeSetAside;
+  'volume.show': VolumeDetails; 'volume.unexport': Record<string, never>; 'volume.unlock': Record<string, never>;
+  'volume.verify': VolumeDetails; 'web.show': NodeWebServer;
 }
