@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge rehearsal ls` and `kedge rehearsal run`. */
-#include "features/rehearsals/cli/rehearsals.h"
-
 #include "base/date.h"
 #include "cli/client/follow.h"
 #include "cli/cluster/placement.h"
@@ -76,7 +74,7 @@ static int look(struct follow *f, struct err *e)
 		       "%" PRIu64 " rehearsals are done, and others are pending (kedge rehearsal ls)", done);
 }
 
-int rehearsals_run(const struct args *args, struct rpc_answer *ret, struct err *e)
+static int rehearse(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	struct waiting w = {0};
 	struct follow f = FOLLOW(args, look, .method = "rehearsal.list", .ctx = &w, .answer = ret, .every = POLL_EVERY,
@@ -89,7 +87,7 @@ int rehearsals_run(const struct args *args, struct rpc_answer *ret, struct err *
 static int run(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = rehearsals_run(args, &answer, e);
+	int rc = rehearse(args, &answer, e);
 	uint64_t failed = number_of(answer.result, "failed");
 	char text[16];
 	bool is_refused = strcmp(text_of(answer.result, "failover", text, sizeof text), "no") == 0;

@@ -24,7 +24,7 @@ WAIT_S = 90
 # The commands that seem to send several changes and have no row, by the reason.
 EXEMPT = {
     "Each run sends only one of them, or a dry run besides": """
-        apply, diff, encryption enable, encryption recovery-key, fleet plan, fleet revoke, maintenance start,
+        apply, diff, encryption enable, encryption recovery-key, fleet plan, fleet revoke, grant, maintenance start,
         node reboot, pool import, user enrol-totp""",
     "They renew a lease, whose end undoes them": "vm cp, vm exec, stack exec, stack run, stack logs",
     "Each is complete, and a repetition finds the remaining objects": "compliance fix",
@@ -138,7 +138,7 @@ class OneSite(Case):
         path.write_text(json.dumps({"x-kedge": {"replicas": 1, "disk-size": "48MiB", "memory": "32MiB"},
                                     "services": {"a": service | {"network_mode": "none"},
                                                  "b": service | {"network_mode": "none"}}}), "utf-8")
-        return f"import {path} --name {name} --no-wait"
+        return f"import {path} --name {name}"
 
     def stack(self, name: str) -> tuple[str, str]:
         self.c.command(1, *self.compose(name).split(), timeout=300)

@@ -134,7 +134,7 @@ class Objects(TwoSites):
         apply(b, {**FRONT, "match-labels": {"app": "unrelated"}})
         self.protect("db")
         apply(a, {**FRONT, "description": "last"})
-        run(a, "site", "handover", "shop", "--yes")
+        run(a, "site", "handover", "shop", "--yes", "--force")
         back_up(a)
         self.assertIn("load-balancer 'front'", self.refused(b, "site", "failover", "shop"))
         run(b, "load-balancer", "rm", "front")
