@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The method tables of docs/internals/wire.md agree with api.describe. With --write, regenerates their columns."""
+"""The method tables of docs/internals/wire.md agree with api.describe. With --write, regenerates the first."""
 import pathlib
 import re
 import sys
@@ -23,17 +23,16 @@ def describe():
     return methods
 
 
-def row(method, result):
+def row(method):
+    name = method["result"]
+    result = "[%s](../reference/results.md#%s)" % (name, name.lower()) if name else "`{}`"
     parameters = [("**`%s`**" if p["required"] else "`%s`") % p["name"]
                   for p in method["parameters"] if p["name"] not in COMMON_PARAMETERS]
     return "| `%s` | %s | %s | %s |\n" % (method["name"], ", ".join(parameters) or "None", result, method["role"])
 
 
 def generate(page, methods):
-    """Rows keep their order and their result. A new method is added last."""
-    public = {method["name"]: method for method in methods if not method["internal"]}
-    results = dict(re.findall(r"^\| `(\S+)` \|[^|]*\| (.*) \| \w+ \|$", TABLE.search(page)[0], re.M))
-    rows = [row(public[name], results.get(name, "?")) for name in {**results, **public} if name in public]
+    rows = [row(method) for method in methods if not method["internal"]]
     return TABLE.sub(lambda _: "".join(rows), page, 1)
 
 
@@ -44,9 +43,8 @@ class MethodTable(unittest.TestCase):
     def setUpClass(cls):
         cls.methods, cls.page = describe(), PAGE.read_text("utf-8")
 
-    def test_the_generated_columns_are_current(self):
+    def test_the_generated_table_is_current(self):
         self.assertEqual(self.page, generate(self.page, self.methods), "run this file with --write")
-        self.assertNotIn("| ? |", self.page, "describe the result of the new method")
 
     def test_the_methods_of_nodes_are_listed(self):
         cells = re.findall(r"^\| (`.*?) \|.*\| nodes \|$", self.page, re.M)

@@ -43,7 +43,8 @@ class Buttons(test_ui.UiCase):
 
     def test_a_dialog_offers_the_remedy_instead_of_a_command(self):
         b = self.b
-        self.c.apply(1, self.c.vm_yaml("web", run=False) + "volume-slots: 1\n---\n{kind: volume, name: spare, size: 1MiB}")
+        self.c.apply(1, self.c.vm_yaml("web", run=False) + "volume-slots: 1\n")
+        self.c.apply(1, "{kind: volume, name: spare, size: 1MiB}")
         self.c.command(1, "vm", "isolate", "web")
         self.log_in()
         b.go("volumes/spare")
