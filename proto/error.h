@@ -35,7 +35,7 @@ enum proto_error {
 #define DETAIL_POLICY         "policy"         /* a policy denies the object */
 #define DETAIL_UNKNOWN_KIND   "unknown-kind"   /* this release has no such kind */
 #define DETAIL_ENCRYPTION_OFF "encryption-off" /* the request requires encryption at rest */
-#define DETAIL_ADDRESS_TAKEN  "address-taken"  /* another object or host has the IP address */
+#define DETAIL_ADDRESS_TAKEN  "address-taken"  /* in a load balancer's status: its IP address is another host's */
 
 struct msgpack_object;
 struct pack;

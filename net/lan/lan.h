@@ -264,6 +264,7 @@ struct lan_service_state {
 	bool is_vpn;
 	uint64_t epoch;               /* that the kernel enforces */
 	char error[REASON_BYTES_MAX]; /* why this node cannot hold it */
+	bool is_address_taken;        /* the cause: another host has the address, or it is reserved */
 	char public_key[48];
 	size_t n;
 	struct lan_target {

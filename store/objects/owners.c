@@ -24,7 +24,8 @@ TYPE(vm_set_status, 0, F(U64, revision), F(U64, desired), F(U64, ready), F(U64, 
 #undef T
 
 #define T struct service_status
-TYPE(service_status, 0, F(U64, holder), F(U64, previous), F(U64, epoch), F(U64, up), F(U64, down), F(STR, error));
+TYPE(service_status, 0, F(U64, holder), F(U64, previous), F(U64, epoch), F(U64, up), F(U64, down), F(STR, error),
+     F(BOOL, is_address_taken));
 #undef T
 
 static bool must_find(struct store *s, const struct resource_key *key, struct store_result *r)

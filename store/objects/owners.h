@@ -55,6 +55,7 @@ struct service_status {
 	uint64_t epoch;    /* the applied index when the holder was last changed */
 	uint64_t up, down; /* backends or peers */
 	char error[NAME_BYTES_MAX + REASON_BYTES_MAX + 8];
+	bool is_address_taken; /* the cause of @error */
 };
 
 extern const struct message_type vm_set_status_type, service_status_type;

@@ -62,7 +62,7 @@ type balancer struct {
 		Address string
 		Labels  map[string]string
 	}
-	Status struct{ Node, Error string }
+	Status struct{ Node, Error, Detail string }
 }
 
 // listInProject omits other projects, in which the token may have a role too.

@@ -100,8 +100,8 @@ func (p *pass) isOwn(b *balancer) bool {
 	return b.Name == p.balancerName(b.Spec.Labels[labelObject], b.Spec.Address)
 }
 
-// isTaken reports that the address is another host's, or reserved. There is no code, but only those errors name it.
-func (b *balancer) isTaken() bool { return strings.Contains(b.Status.Error, b.Spec.Address) }
+// isTaken reports that the address is another host's, or reserved.
+func (b *balancer) isTaken() bool { return b.Status.Detail == "address-taken" }
 
 // balancersOf returns those that could give the Service its address, the best one first. Those whose address is taken
 // stay until another one works, so that no pass tries their address again.

@@ -203,12 +203,14 @@ static void find_error(struct api *api, const struct resource_key *key, struct s
 	struct store_node node;
 
 	s->error[0] = '\0';
+	s->is_address_taken = false;
 	for (node_id_t id = NODES_MAX; id > 0; id--) {
 		const struct msgpack_object *report = controller_report(api, id, key->kind, key->name);
 
 		if (!report || (s->holder && s->holder != id))
 			continue;
 		s->error[0] = '\0';
+		s->is_address_taken = unpack_key(report, "taken") != nullptr;
 		if (!unpack_str(error_of(api, key, id), text, sizeof text) || !store_node(api->store, id, &node))
 			return;
 		(void)snprintf(s->error, sizeof s->error, "node %s: %s", node.name, text);

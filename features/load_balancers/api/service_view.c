@@ -27,6 +27,8 @@ static const struct result_key service_holder_keys[] = {
 	{"state", RESULT_STRING, FROM(state), .values = "pending|ready|empty|degraded|down|standby"},
 	{"node", RESULT_STRING | OR_NULL, FROM(node.name), .help = "that holds it"},
 	{"error", RESULT_STRING | OR_NULL, VIA(status, error)},
+	{"detail", RESULT_STRING | OR_ABSENT, FROM(detail), .values = DETAIL_ADDRESS_TAKEN,
+	 .help = "the cause of `error`: another host has the address, or it is reserved"},
 	{0},
 };
 #undef S
@@ -34,7 +36,7 @@ const struct result service_holder_result = {"ServiceHolder", service_holder_key
 
 struct holder_row service_describe_holder(struct api *api, const struct service_status *s)
 {
-	struct holder_row row = {state_of(s), .status = s};
+	struct holder_row row = {state_of(s), .status = s, .detail = s->is_address_taken ? DETAIL_ADDRESS_TAKEN : ""};
 
 	if (!store_node(api->store, (uint32_t)s->holder, &row.node))
 		row.node.name[0] = '\0';

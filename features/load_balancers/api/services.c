@@ -282,6 +282,8 @@ static void pack_state(const struct lan_service_state *state, struct pack *p)
 	pack_map(p);
 	pack_kv_u64(p, "epoch", state->epoch);
 	pack_kv_str(p, "error", state->error[0] ? state->error : NULL);
+	if (state->is_address_taken)
+		pack_kv_bool(p, "taken", true);
 	pack_kv_str(p, "public_key", state->public_key[0] ? state->public_key : NULL);
 	pack_key(p, "targets");
 	pack_map(p);

@@ -100,6 +100,7 @@ struct holder_row {
 	const char *state;
 	const struct service_status *status;
 	struct store_node node;
+	const char *detail;
 };
 
 extern const struct result service_holder_result, balancer_status_result, vpn_status_result;

@@ -252,6 +252,7 @@ static void publish(struct lan_services *all, const struct err *failure)
 						    .epoch = failure->code ? 0 : s->plan.epoch};
 		memcpy(state->name, s->plan.name, sizeof state->name);
 		text_fit(state->error, sizeof state->error, failure->code ? failure->text : s->error.text);
+		state->is_address_taken = !failure->code && !s->plan.is_vpn && s->error.code == -EADDRNOTAVAIL;
 		(s->plan.is_vpn ? vpn_describe : balancer_describe)(s, state);
 		all->n_states += vacancy_describe(s, state);
 	}

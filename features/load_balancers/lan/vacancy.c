@@ -97,6 +97,7 @@ void vacancy_step(int *fd, struct service *const *services, size_t n)
 
 bool vacancy_describe(const struct service *s, struct lan_service_state *state)
 {
+	state->is_address_taken |= s->vacancy.verdict == VACANCY_TAKEN;
 	if (s->vacancy.verdict == VACANCY_TAKEN)
 		(void)snprintf(state->error, sizeof state->error,
 			       "the host %s has the address %s; recreate it with another one", s->vacancy.mac,
