@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Registers planning with kedged. */
 #include "features/planning/api/feature.h"
+
+#include "agent/api/vms/migration.h"
 #include "features/metrics/api/feature.h"
 #include "features/metrics/internal.h"
 #include "features/planning/api/planning.h"
@@ -19,7 +21,8 @@ static const struct method methods[] = {
 	{"usage.report", METHOD_LOCAL, VERB_READ, "cluster", params_usage, .is_strict = true,
 	 .local = method_usage_report, .scope = SCOPE_FILTERED, .route = "GET /v1/usage",
 	 .summary = "Report resource hours, cost and availability", .result = &usage_report_result},
-	{"vm.balance", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_balance},
+	{"vm.balance", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_balance,
+	 .result = &migration_result},
 	{"balance.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .local = method_balance_show,
 	 .route = "GET /v1/balance", .summary = "List the migrations that would balance the load",
 	 .result = &balance_plan_result},
