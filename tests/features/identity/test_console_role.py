@@ -127,7 +127,8 @@ class Pages(test_ui.UiCase):
         self.log_in()
         b.go("vms/scada")
         b.choose("More", "Grant console")
-        b.submit("Grant", user="vendor")
+        b.fill("user", "vendor")
+        b.click("Grant", "dialog button")
         password = b.wait(lambda: b.find(".secret code"), "the password is shown").text
         b.click("Done")
         b.click(None, ".account > button")

@@ -69,7 +69,7 @@ class Variables(test_containers.Containers):
             vm = {"memory": "128MiB", "networks": [], "container": container}
             for document in ({"kind": "vm", **vm}, {"kind": "vm-set", "count": 0, "template": vm}):
                 c.command(1, "apply", "-f", "-", text=json.dumps({**document, "name": "app", "project": "shop"}))
-            self.until(lambda: c.runs_on("app"), "the container runs")
+            self.until(lambda: c.vm(1, "app")["state"] == "running", "the container runs")
         self.until(lambda: c.vm(1, "app")["next_start"], "the change waits for a restart")
         methods = admin.ok("POST", "/v1/rpc/api.describe", {})["methods"]
         own = c.kedge(1, "user", "token", "otto", "--role", "operator", "--project", "shop")["token"]
