@@ -166,8 +166,7 @@ static int revoke_id(struct revocation *r, const char *id, struct err *e)
 			end(r, p);
 			return 0;
 		}
-	(void)err_set(e, PROTO_E_NOT_FOUND, "no login or web session has the ID '%s'", id);
-	return err_suggest(e, e->code, "access.list", nullptr, " (kedge access ls)");
+	return err_set(e, PROTO_E_NOT_FOUND, "no login or web session has the ID '%s' (kedge access ls)", id);
 }
 
 static void end_tokens(struct revocation *r)
@@ -295,11 +294,10 @@ static int revoke_person(struct revocation *r, const char *typed, struct err *e)
 	if (!providers_find(r->api, provider_name))
 		return err_set(e, PROTO_E_NOT_FOUND, "identity provider '%s' not found (kedge identity-provider ls)",
 			       provider_name);
-	(void)err_set(
-		e, PROTO_E_NOT_FOUND,
-		"no login or web session matches '%s', so nothing was revoked: look for the person under another name",
-		typed);
-	return err_suggest(e, e->code, "access.list", nullptr, " (kedge access ls)");
+	return err_set(e, PROTO_E_NOT_FOUND,
+		       "no login or web session matches '%s', so nothing was revoked: look for the person "
+		       "under another name (kedge access ls)",
+		       typed);
 }
 
 static int revoke_user(struct revocation *r, const char *typed, struct err *e)

@@ -28,11 +28,8 @@ static void choose_name(struct terms *t)
 	(void)snprintf(t->name, sizeof t->name, "%.*s%s%08x", n, t->subject, n ? "-" : "", (unsigned)random_u64());
 }
 
-static int read_terms(const struct args *args, struct terms *t, struct err *e)
+static int read_role(const struct args *args, struct terms *t, struct err *e)
 {
-	const char *word = args->words[0], *slash = strchr(word, '/');
-	char time[32];
-
 	t->vm = option_value(args, "--vm");
 	t->role = t->vm && !args->role ? ROLE_CONSOLE : args->role;
 	t->reason = option_value(args, "--reason");
@@ -42,6 +39,16 @@ static int read_terms(const struct args *args, struct terms *t, struct err *e)
 		return err_set(e, PROTO_E_INVALID,
 			       "a grant requires a role, a duration and a reason, such as "
 			       "--role operator --expires 2h --reason 'ticket 4711'");
+	return 0;
+}
+
+static int read_terms(const struct args *args, struct terms *t, struct err *e)
+{
+	const char *word = args->words[0], *slash = strchr(word, '/');
+	char time[32];
+
+	if (read_role(args, t, e) < 0)
+		return e->code;
 	if (!duration_parse(args->expires, &t->seconds) || t->seconds == 0 || t->seconds > SECONDS_MAX)
 		return err_set(e, PROTO_E_INVALID, "--expires: invalid duration '%.40s': use a value such as 30m or 2d",
 			       args->expires);

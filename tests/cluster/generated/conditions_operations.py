@@ -30,8 +30,9 @@ EXEMPT = {
                                                   backup.release backup.adopt node.abandon cert.pin site.rebuild""",
     "It needs a second site, and test_site_life.py combines it with changes": """site.handover site.failover site.test
                                                                                  site.end_test site.sync""",
-    "It only changes a credential": """user.password user.set_totp user.reset_totp user.unlock login.revoke
-                                       directory-user.reset directory-user.unlock encryption.recovery_key""",
+    "It only changes a credential": """user.password user.grant user.set_totp user.reset_totp user.unlock
+                                       login.revoke directory-user.reset directory-user.unlock
+                                       encryption.recovery_key""",
     "It only hides an alert": "alert.silence alert.unsilence",
     "It only changes the record of a past incident": "incident.annotate",
     "It is a step of an upload in another format": "image.convert",
