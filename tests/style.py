@@ -85,6 +85,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
                                                    "derive", "firmware_volume", "helper", "listen",
                                                    "mask", "notify", "spawn", "utf16")] + [
     "proto/call.h", "proto/result.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
+    "proto/resource/variables.h",
     "net/leased.h", "net/validity.h", "store/volumes/rewinds.h", "base/container_names.h",
     "base/cluster_name.h",
     "net/records.h", "store/database/background.h", "store/volumes/copy.h", "store/volumes/doubts.h", "store/vms/patching.h", "store/database/unreadable.h",

@@ -4,7 +4,6 @@
 #include "agent/api/requests/scope.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/objects/effects.h"
-#include "store/cluster/pki.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -65,7 +65,7 @@ static const struct subject {
 	{"VMs and containers", "vm-* qos-* nic-* device-* import-* isolation-* disk-not-released disk-cannot-grow", ""},
 	{"Capacity and placement", "placement-* failover-* rehearsal-* moves-* memory-* budget-* node-cpu-saturated",
 	 ""},
-	{"Networks", "lan-* network-* load-balancer-* vpn-* management-address-*", ""},
+	{"Networks", "lan-* network-* guest-filter-* load-balancer-* vpn-* management-address-*", ""},
 	{"Backups and snapshots", "backup-* snapshots-* restore-*", ""},
 	{"Second site", "site-*", ""},
 	{"Updates and vulnerabilities", "host-update-* update-* security-* patch-* vulnerabilities-* reboot-required",
