@@ -2,6 +2,7 @@
  * A program that is run for what it prints. */
 #include "base/child.h"
 
+#include "base/child_files.h"
 #include "base/clock.h"
 #include "base/spawn.h"
 
@@ -17,7 +18,7 @@
 #define REAP_MAX   (5 * USEC_PER_SEC) /* a process that hangs inside the kernel may not even die */
 #define OUTPUT_MAX (256u << 10)
 
-static pid_t start(const char *const *argv, int *ret_out)
+static pid_t start(const char *const *argv, int input, int output, int *ret_out)
 {
 	pid_t pid;
 	int fds[2];
@@ -25,7 +26,9 @@ static pid_t start(const char *const *argv, int *ret_out)
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return -EAGAIN;
 	pid = spawn_start(&(struct spawn){
-		.argv = argv, .fds = {SPAWN_NULL, SPAWN_FD(fds[1]), SPAWN_FD(fds[1])}, .dies_with_thread = true});
+		.argv = argv,
+		.fds = {SPAWN_NULL, SPAWN_FD(fds[1]), SPAWN_FD(fds[1]), SPAWN_FD(input), SPAWN_FD(output)},
+		.dies_with_thread = true});
 	(void)close(fds[1]);
 	if (pid < 0)
 		(void)close(fds[0]);
@@ -66,9 +69,14 @@ static int reap(pid_t pid)
 
 int child_run(const struct child *c, struct buf *text)
 {
+	return child_run_with(c, -1, -1, text);
+}
+
+int child_run_with(const struct child *c, int input, int output, struct buf *text)
+{
 	usec_t end = clock_boottime() + c->patience;
 	int out = -1, rc = 0;
-	pid_t pid = start(c->argv, &out);
+	pid_t pid = start(c->argv, input, output, &out);
 
 	if (pid == -EAGAIN || pid == -ENOMEM || pid == -EMFILE)
 		return -EAGAIN;

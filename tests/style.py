@@ -34,7 +34,7 @@ LAYERS = {
     "lan": ["base"],
     "health": ["base", "lan"],
     "hypervisor": ["base", "lan", "health"],
-    "volume": ["base", "proto"],
+    "volume": ["base", "proto", "storage"],
     "firmware": ["base"],
     "guard": ["base"],
     "node": ["base", "proto", "resource", "store", "scheduler", "consensus"],
@@ -84,6 +84,8 @@ LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "crypto", "data_dir", "date",
                                                    "derive", "firmware_volume", "helper", "listen",
                                                    "mask", "notify", "spawn", "utf16")] + [
+    "base/child_files.h", "base/overwrite.h", "base/storage/data_file.h", "store/volumes/guest_files.h",
+    "volume/nbd/nbd_wire.h",
     "proto/call.h", "proto/result.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
     "proto/resource/variables.h",
     "net/leased.h", "net/validity.h", "store/volumes/rewinds.h", "base/container_names.h",
