@@ -36,7 +36,7 @@ kedge_library(volume_engine SOURCES
   replica/sectors.c
   views/fetch.c views/fetch_export.c views/mark.c views/shadow_clone.c views/shadow_name.c views/shadow_order.c
   views/shadow_restore.c views/shadow_space.c views/shadow_take.c views/view.c views/view_copy.c views/view_export.c
-  LINK kedge_volume_cipher kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
+  LINK kedge_volume_cipher kedge_volume_nbd kedge_volume_record kedge_proto kedge_storage PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
 kedge_program(kedge-vol SOURCES ask.c inspect_pool.c main.c LINK kedge_volume_engine)
 kedge_install_beside(kedge-vol)
 if(KEDGE_SANITIZE) # its loops over bitmaps are slow without optimization

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files of a replica that was given up: renamed first, so that after any crash they are whole or no replica at all;
- * what a crash left half removed goes at the next start. */
+ * what a crash left half removed goes at the next start. An encrypted node first overwrites the data of a plain one. */
 #include "volume/engine/engine_internal.h"
+#include "base/overwrite.h"
+#include "base/storage/storage.h"
 #include "volume/pool/pool_mount.h"
 #include "volume/pool/pool_scan.h"
 
@@ -11,9 +13,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define GONE        ".gone"
+#define PLAIN       "plain"     /* in a folder that is GONE: the data, while it is overwritten */
+#define PLAIN_SEC   (7 * 86400) /* for which that waits for its volume after a crash */
 #define ERASE_AGAIN (USEC_PER_SEC)
 #define SPARE       "%s/volumes/.spare"
 #define SPARE_BYTES (1 << 20) /* XFS creates no file without a few hundred KiB */
@@ -176,7 +181,7 @@ void erase_reuse_data(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
 struct erase_job {
 	struct job job;
 	struct vol *v;
-	bool is_gone, sets_aside;
+	bool is_gone, sets_aside, is_overwriting;
 	struct label_claim claim;
 	struct move_name move;
 	int rc;
@@ -205,14 +210,59 @@ static int set_aside(const struct vol *v)
 	return rc;
 }
 
+/* The replica ends with the first rename, so no part of it is overwritten while it could still be opened. */
+static void retire_plain(const struct vol *v, int parent, const char *gone)
+{
+	char path[PATH_BYTES_MAX + 64];
+	struct unused_files f;
+	int folder;
+
+	vol_path(v, path);
+	if (!scan_replica(path, &f) || f.is_encrypted || rename_folder(parent, f.id, gone) < 0)
+		return;
+	folder = openat(parent, gone, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (folder < 0)
+		return;
+	(void)renameat(folder, "data", folder, PLAIN);
+	(void)close(folder);
+}
+
+/* Overwrites a part of a plain replica; one job for all of it would hold up the pool's other work. Returns whether more
+ * is left. A disk that fails is not tried again, because freeing its space matters more. */
+static bool overwrite_some(const struct vol *v)
+{
+	char name[VOLUME_ID_TEXT], gone[VOLUME_ID_TEXT + sizeof GONE], plain[sizeof gone + sizeof PLAIN];
+	int parent = storage_is_encrypted(v->g->dir) ? erase_open_parent(v->place.pool->dir) : -1, fd, rc;
+
+	if (parent < 0)
+		return false;
+	volume_id_text(v->id, name);
+	(void)snprintf(gone, sizeof gone, "%s" GONE, name);
+	(void)snprintf(plain, sizeof plain, "%s/" PLAIN, gone);
+	retire_plain(v, parent, gone);
+	fd = openat(parent, plain, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+	(void)close(parent);
+	if (fd < 0)
+		return false;
+	rc = overwrite_step(fd);
+	(void)close(fd);
+	if (rc < 0)
+		log_warning("%s: cannot overwrite the removed replica, ignoring: %s", v->name, strerror(-rc));
+	return rc > 0;
+}
+
 static void erase_run(struct job *j)
 {
 	struct erase_job *x = CONTAINER_OF(j, struct erase_job, job);
 	const char *dir = x->v->place.pool->dir;
 
 	x->rc = x->is_gone ? 0 : place_look(x->v, &x->move);
-	if (x->rc == 0 && !x->is_gone && label_check_files(x->v, &x->claim, NULL) == 0)
+	if (x->rc == 0 && !x->is_gone && label_check_files(x->v, &x->claim, NULL) == 0) {
+		x->is_overwriting = !x->sets_aside && overwrite_some(x->v);
+		if (x->is_overwriting)
+			return;
 		x->rc = x->sets_aside ? set_aside(x->v) : erase_files(dir, x->v->id);
+	}
 	if (x->rc == 0)
 		x->rc = place_forget(x->v);
 }
@@ -228,7 +278,7 @@ static void erase_done(struct job *j)
 		v->again = clock_boottime() + ERASE_AGAIN;
 	} else if (x->rc > 0) {
 		place_follow(v, &x->move);
-	} else {
+	} else if (!x->is_overwriting) {
 		v->step = VOL_ERASED;
 		place_erased(v);
 		v->g->store->erased(v);
@@ -270,6 +320,17 @@ static bool is_leftover(const char *name)
 	return strcmp(name + strcspn(name, "."), GONE) == 0;
 }
 
+/* Its volume resumes the work, unless the cluster has forgotten that. */
+static bool is_being_overwritten(int parent, const char *name)
+{
+	char plain[NAME_MAX + sizeof PLAIN + 1];
+	struct stat st;
+
+	(void)snprintf(plain, sizeof plain, "%s/" PLAIN, name);
+	return fstatat(parent, plain, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+	       llabs((int64_t)(clock_wall() / USEC_PER_SEC) - st.st_ctime) < PLAIN_SEC;
+}
+
 void erase_sweep(const char *dir)
 {
 	int parent = erase_open_parent(dir);
@@ -277,7 +338,8 @@ void erase_sweep(const char *dir)
 	const struct dirent *entry;
 
 	while (d && (entry = readdir(d)))
-		if (is_leftover(entry->d_name) && erase_folder(dirfd(d), entry->d_name) < 0)
+		if (is_leftover(entry->d_name) && !is_being_overwritten(dirfd(d), entry->d_name) &&
+		    erase_folder(dirfd(d), entry->d_name) < 0)
 			log_warning("%s/volumes/%s cannot be removed, ignoring it", dir, entry->d_name);
 	if (d)
 		(void)closedir(d);
