@@ -3,6 +3,7 @@
 #include "agent/storage.h"
 
 #include "agent/raft_log.h"
+#include "base/storage/data_file.h"
 #include "base/storage/storage.h"
 
 #include <dirent.h>
@@ -37,6 +38,7 @@ int agent_open_storage(const struct agent *agent, struct err *e)
 		return rc;
 	has_key = true;
 	store_use_key(key);
+	data_files_use_key(key);
 	return 0;
 }
 

@@ -45,6 +45,7 @@ struct hypervisor_config {
 	char firmware_program[PATH_BYTES_MAX];
 	struct hypervisor_uids uids;
 	bool has_quick_start;      /* see quick_start.h */
+	bool forbids_swap;         /* to guests, because the node is encrypted */
 	struct lan_tables *tables; /* kedged's lan_tables() */
 };
 

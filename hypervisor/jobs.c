@@ -307,6 +307,8 @@ static void confine(const struct hypervisor *h, virDomainPtr dom, int32_t pid)
 
 	job_reset_oom_score(pid);
 	firmware_join_guest(h, virDomainGetName(dom), pid);
+	if (h->config.forbids_swap)
+		scope_forbid_swap(pid);
 	if (definition && (running_text(definition, kib, "../maxMemory") || running_text(definition, kib, "../memory")))
 		scope_limit_memory(pid, strtoull(kib, NULL, 10) << 10);
 	xmlFreeDoc(definition);

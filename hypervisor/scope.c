@@ -55,6 +55,11 @@ void scope_limit_memory(int32_t qemu, uint64_t guest_bytes)
 	write_number(qemu, "memory.max", guest_bytes + guest_bytes / OVERHEAD_SHARE + OVERHEAD_BYTES);
 }
 
+void scope_forbid_swap(int32_t qemu)
+{
+	write_number(qemu, "memory.swap.max", 0);
+}
+
 bool scope_has_cpuset(int32_t qemu)
 {
 	int fd = open_file(qemu, "vcpu0/cpuset.cpus", O_RDONLY);

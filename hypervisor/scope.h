@@ -10,6 +10,8 @@
 void scope_add(int32_t qemu, int32_t helper);
 /* Keep a faulty QEMU, whose guest can have up to @guest_bytes, from using up the host's memory. */
 void scope_limit_memory(int32_t qemu, uint64_t guest_bytes);
+/* Keep the guest's memory out of swap. */
+void scope_forbid_swap(int32_t qemu);
 /* Does a cpuset apply to the first vCPU? libvirt leaves one behind, unrecorded, when pinning fails. */
 bool scope_has_cpuset(int32_t qemu);
 

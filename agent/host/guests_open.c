@@ -6,6 +6,7 @@
 #include "agent/host/strays.h"
 #include "agent/host/volumes.h"
 #include "base/helper.h"
+#include "base/storage/storage.h"
 
 #ifdef __x86_64__
 #include <cpuid.h>
@@ -56,6 +57,7 @@ static int connect_hypervisor(struct guests *g, const struct guests_config *conf
 	volumes_socket(config->dir, hc.nbd_socket);
 	hc.tables = lan_tables();
 	hc.has_quick_start = config->has_quick_start;
+	hc.forbids_swap = storage_is_encrypted(config->dir);
 	hc.uids = config->uids;
 	hc.reconnect = config->reconnect;
 	(void)snprintf(hc.listen, sizeof hc.listen, "%s", config->listen);

@@ -1,6 +1,7 @@
 kedge_library(image SOURCES
   cdrom.c
   image_boot.c
+  image_encrypt.c
   image_fetch.c
   image_file.c
   image_fill.c

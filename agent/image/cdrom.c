@@ -13,7 +13,7 @@ void images_cdrom_path(struct images *im, const char *name, char ret[PATH_BYTES_
 
 	ret[0] = '\0';
 	if (store_image(im->config.store, name, &image) && strcmp(image.format, "raw") == 0 &&
-	    image_find(im, image.digest))
+	    image_find(im, image.digest) && image_is_for_qemu(im, image_find(im, image.digest)))
 		images_path(im, image.digest, ret);
 	if (ret[0] && access(ret, R_OK) < 0) { /* QEMU would refuse to start */
 		image_check(im, image_find(im, image.digest));
@@ -23,6 +23,10 @@ void images_cdrom_path(struct images *im, const char *name, char ret[PATH_BYTES_
 
 static bool is_coming(struct images *im, const char *digest)
 {
+	struct image *here = image_find(im, digest);
+
+	if (here)
+		return !image_is_for_qemu(im, here) && here->conversion;
 	image_fetch_begin(im, digest);
 	for (size_t i = 0; i < im->n_troubles; i++)
 		if (strcmp(im->troubles[i].digest, digest) == 0 && im->troubles[i].tries > 0)
@@ -37,7 +41,7 @@ bool images_cdroms_ready(struct images *im, const struct store_vm *vm)
 	size_t n = is_failover ? 0 : store_vm_cdroms(im->config.store, vm->spec.name, digests);
 
 	for (size_t i = 0; i < n; i++)
-		if (!image_find(im, digests[i]) && is_coming(im, digests[i]))
+		if (is_coming(im, digests[i]))
 			return false;
 	return true;
 }
@@ -48,9 +52,14 @@ void images_cdroms_describe(struct images *im, const struct store_vm *vm, char r
 	size_t n = store_vm_cdroms(im->config.store, vm->spec.name, digests);
 
 	for (size_t i = 0; i < n; i++) {
-		if (image_find(im, digests[i]))
+		const struct image *here = image_find(im, digests[i]);
+
+		if (here && !here->is_encrypted)
 			continue;
-		image_fetch_describe(im, digests[i], how);
+		if (here)
+			text_fit(how, sizeof how, "being decrypted, which needs space for a second copy");
+		else
+			image_fetch_describe(im, digests[i], how);
 		(void)snprintf(ret, REASON_BYTES_MAX, "the CD-ROM is %.100s", how);
 	}
 }

@@ -2,8 +2,9 @@
  * Parses the declaration of a container image (docs/internals/containers.md). */
 #include "agent/image/declaration.h"
 
+#include "base/storage/data_file.h"
+
 #include <string.h>
-#include <unistd.h>
 
 #define MAGIC      "\0kedge-container"
 #define HEAD_BYTES (sizeof MAGIC + DECLARED_VOLUMES_BYTES + 4)
@@ -23,7 +24,7 @@ bool declaration_parse(const uint8_t *head, size_t n, struct command_image_decla
 bool declaration_read(int fd, struct command_image_declaration *ret)
 {
 	uint8_t head[HEAD_BYTES];
-	ssize_t n = pread(fd, head, sizeof head, 0);
+	ssize_t n = data_file_read(fd, head, sizeof head, 0);
 
 	return n > 0 && declaration_parse(head, (size_t)n, ret);
 }

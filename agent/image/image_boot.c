@@ -2,10 +2,13 @@
  * Determines from its GPT (UEFI specification, chapter 5) whether an image needs UEFI. */
 #include "agent/image/image_file.h"
 
+#include "base/storage/data_file.h"
+
 #include <endian.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #define SECTOR          512
@@ -41,33 +44,25 @@ bool image_head_needs_uefi(const uint8_t *head, size_t n)
 	return has_esp;
 }
 
-static bool raw_needs_uefi(const char *path)
-{
-	uint8_t head[HEAD_SECTORS * SECTOR];
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	ssize_t n = fd < 0 ? -1 : pread(fd, head, sizeof head, 0);
-
-	if (fd >= 0)
-		(void)close(fd);
-	return n > 0 && image_head_needs_uefi(head, (size_t)n);
-}
-
+/* The head of a qcow2 image is extracted to memory, which is CHILD_OUTPUT_FD. */
 bool image_needs_uefi(const char *path, const char *format, const _Atomic bool *cancel)
 {
-	char input[IMAGE_PATH_MAX + 8], output[IMAGE_PATH_MAX + 16], count[24];
-	const char *const argv[] = {"qemu-img", "dd", "-f", format, "-O", "raw", count, input, output, NULL};
+	static const char input[] = "if=" IMAGE_TOOL_FILE;
+	char count[24];
+	const char *const argv[] = {"qemu-img", "dd", "-f", format, "-O", "raw", count, input, "of=/dev/fd/4", NULL};
 	const struct child dd = {.argv = argv, .patience = DD_PATIENCE, .cancel = cancel};
-	const char *head = output + strlen("of=");
+	const bool is_raw = strcmp(format, "raw") == 0;
+	int fd = is_raw ? open(path, O_RDONLY | O_CLOEXEC) : memfd_create("head", MFD_CLOEXEC);
+	uint8_t head[HEAD_SECTORS * SECTOR];
 	struct buf said = {0};
-	bool ret;
+	ssize_t n = 0;
 
-	if (strcmp(format, "raw") == 0)
-		return raw_needs_uefi(path);
+	if (fd < 0)
+		return false;
 	(void)snprintf(count, sizeof count, "count=%d", HEAD_SECTORS);
-	(void)snprintf(input, sizeof input, "if=%s", path);
-	(void)snprintf(output, sizeof output, "of=%s.head.part", path);
-	ret = child_run(&dd, &said) == 0 && raw_needs_uefi(head);
-	(void)unlink(head);
+	if (is_raw || image_run_tool(&dd, path, fd, &said) == 0)
+		n = data_file_read(fd, head, sizeof head, 0);
+	(void)close(fd);
 	buf_free(&said);
-	return ret;
+	return n > 0 && image_head_needs_uefi(head, (size_t)n);
 }

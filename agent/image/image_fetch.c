@@ -3,6 +3,8 @@
  * when the last one is written. */
 #include "agent/image/images_internal.h"
 
+#include "store/volumes/guest_files.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +34,7 @@ struct image_fetch {
 	uint64_t lacking; /* as in struct image_trouble */
 	usec_t deadline;  /* FETCH_ASKED */
 	bool lost;        /* the link, while a job ran */
+	bool is_for_guest;
 	int rc;
 	struct err e;
 };
@@ -120,7 +123,7 @@ static void open_run(struct image_job *j)
 {
 	struct image_fetch *f = (struct image_fetch *)(void *)j;
 
-	f->rc = image_writer_open(&j->im->space, &f->writer, &f->e);
+	f->rc = (f->is_for_guest ? image_writer_open_plain : image_writer_open)(&j->im->space, &f->writer, &f->e);
 	if (f->rc == 0 && f->lacking)
 		f->rc = image_writer_expect(f->writer, f->lacking, &f->e);
 }
@@ -223,6 +226,7 @@ void image_fetch_begin(struct images *im, const char *digest)
 		return;
 	f = im->fetch = xcalloc(1, sizeof *f);
 	f->from = from;
+	f->is_for_guest = store_is_guest_file(im->config.store, digest);
 	f->lacking = t->lacking;
 	memcpy(f->digest, digest, sizeof f->digest);
 	f->job.run = open_run;

@@ -3,6 +3,8 @@
 #include "agent/image/image_file.h"
 
 #include "agent/image/scrub.h"
+#include "base/child_files.h"
+#include "base/storage/data_file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -20,6 +22,8 @@
 #define SPARE_BYTES (256u << 20) /* that stay free: the cluster's log is on that disk too */
 #define SMALL_BYTES (64u << 20)  /* may take the space of volumes: a VM cannot fail over without its kernel */
 #define CACHED_MAX  (2u << 20)
+
+constexpr size_t TOOL_ARGUMENTS_MAX = 16;
 
 struct image_writer {
 	const struct image_space *space;
@@ -46,13 +50,19 @@ void image_path(const char *folder, const char *digest, char ret[IMAGE_PATH_MAX]
 
 /* ---- writing ---- */
 
-static int open_file(const struct image_space *space, const char *path, int flags, struct image_writer **ret,
-		     struct err *e)
+static int open_file(const struct image_space *space, const char *path, int flags, bool is_plain,
+		     struct image_writer **ret, struct err *e)
 {
 	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | flags, 0600), rc = -errno;
 	char volumes[IMAGE_PATH_MAX];
 	struct stat ours, theirs;
 
+	if (fd >= 0 && !is_plain && data_file_begin(fd, NULL) < 0) {
+		rc = -errno;
+		(void)close(fd);
+		(void)unlink(path);
+		fd = -1;
+	}
 	if (fd < 0) {
 		(void)err_set(e, rc, "write %s: %s", path, strerror(-rc));
 		return rc < 0 ? rc : -EIO;
@@ -65,19 +75,29 @@ static int open_file(const struct image_space *space, const char *path, int flag
 	return 0;
 }
 
-int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e)
+static int open_new(const struct image_space *space, bool is_plain, struct image_writer **ret, struct err *e)
 {
 	char path[IMAGE_PATH_MAX];
 
 	(void)snprintf(path, sizeof path, "%.1000s/%016llx" PART, space->folder, (unsigned long long)random_u64());
-	return open_file(space, path, O_EXCL, ret, e);
+	return open_file(space, path, O_EXCL, is_plain, ret, e);
+}
+
+int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e)
+{
+	return open_new(space, false, ret, e);
+}
+
+int image_writer_open_plain(const struct image_space *space, struct image_writer **ret, struct err *e)
+{
+	return open_new(space, true, ret, e);
 }
 
 int image_writer_resume(const struct image_space *space, const char *path, const _Atomic bool *cancel,
 			struct image_writer **ret, struct err *e)
 {
 	struct image_writer *w = NULL;
-	int rc = open_file(space, path, 0, &w, e);
+	int rc = open_file(space, path, 0, false, &w, e);
 	uint8_t *chunk;
 	ssize_t n;
 
@@ -85,7 +105,7 @@ int image_writer_resume(const struct image_space *space, const char *path, const
 		return rc;
 	w->kept = true;
 	chunk = xcalloc(1, READ_BYTES);
-	while ((n = read(w->fd, chunk, READ_BYTES)) > 0 && !atomic_load(cancel)) {
+	while ((n = data_file_read(w->fd, chunk, READ_BYTES, w->bytes)) > 0 && !atomic_load(cancel)) {
 		net_digest_add(w->sum, chunk, (size_t)n);
 		w->bytes += (uint64_t)n;
 	}
@@ -118,21 +138,9 @@ static int write_behind(struct image_writer *w, struct err *e)
 
 static int write_at(struct image_writer *w, const uint8_t *p, size_t n, struct err *e)
 {
-	uint64_t at = w->bytes;
-
-	while (n > 0) {
-		ssize_t done = pwrite(w->fd, p, n, (off_t)at);
-
-		if (done < 0 && errno == EINTR)
-			continue;
-		if (done <= 0)
-			return err_set(e, done < 0 ? -errno : -EIO, "write %s: %s", w->part,
-				       strerror(done < 0 ? errno : EIO));
-		p += done;
-		n -= (size_t)done;
-		at += (uint64_t)done;
-		w->cached += (uint64_t)done;
-	}
+	if (data_file_write(w->fd, p, n, w->bytes) < 0)
+		return err_set(e, -errno, "write %s: %s", w->part, strerror(errno));
+	w->cached += n;
 	return write_behind(w, e);
 }
 
@@ -185,8 +193,11 @@ int image_writer_add(struct image_writer *w, const void *p, size_t n, struct err
 	while (n > 0 && rc == 0) {
 		size_t part = n < HOLE_BYTES ? n : HOLE_BYTES;
 
-		if (!is_zero(at, part))
+		if (!is_zero(at, part)) {
+			while (n - part >= HOLE_BYTES && !is_zero(at + part, HOLE_BYTES))
+				part += HOLE_BYTES;
 			rc = write_at(w, at, part, e);
+		}
 		w->bytes += part;
 		at += part;
 		n -= part;
@@ -206,7 +217,7 @@ const char *image_writer_path(const struct image_writer *w)
 
 int image_writer_finish(struct image_writer *w, const char *digest, struct err *e)
 {
-	if (ftruncate(w->fd, (off_t)w->bytes) < 0 || fsync(w->fd) < 0)
+	if (data_file_truncate(w->fd, w->bytes) < 0 || fsync(w->fd) < 0)
 		return err_set(e, -errno, "write %s: %s", w->part, strerror(errno));
 	net_digest_end(w->sum, w->digest);
 	if (digest && strcmp(w->digest, digest) != 0)
@@ -219,7 +230,22 @@ const char *image_writer_digest(const struct image_writer *w)
 	return w->digest;
 }
 
-int image_writer_keep(struct image_writer *w, struct err *e)
+int image_writer_copy(struct image_writer *w, int fd, const _Atomic bool *cancel, struct err *e)
+{
+	uint8_t *chunk = xcalloc(1, READ_BYTES);
+	int rc = 0;
+
+	for (ssize_t n; rc == 0 && (n = data_file_read(fd, chunk, READ_BYTES, w->bytes)) != 0;) {
+		if (n < 0)
+			rc = err_set(e, -EIO, "read the file: %s", strerror(errno));
+		else
+			rc = *cancel ? err_set(e, -ECANCELED, "cancelled") : image_writer_add(w, chunk, (size_t)n, e);
+	}
+	free(chunk);
+	return rc;
+}
+
+static int take_name(struct image_writer *w, struct err *e)
 {
 	char path[IMAGE_PATH_MAX];
 	int fd, rc = 0;
@@ -233,6 +259,42 @@ int image_writer_keep(struct image_writer *w, struct err *e)
 		rc = err_set(e, -errno, "sync %s: %s", w->space->folder, strerror(errno));
 	if (fd >= 0)
 		(void)close(fd);
+	return rc;
+}
+
+/* An intact plain file stays, because QEMU may be about to open it. */
+int image_writer_keep(struct image_writer *w, struct err *e)
+{
+	const char *folder = w->space->folder;
+
+	if (data_file_is_encrypted(w->fd) && !image_is_encrypted(folder, w->digest) &&
+	    image_verify(folder, w->digest, NULL) == 0)
+		return 0;
+	return take_name(w, e);
+}
+
+int image_convert(const struct image_space *space, const char *digest, bool encrypts, const _Atomic bool *cancel,
+		  struct err *e)
+{
+	struct image_writer *w = NULL;
+	char path[IMAGE_PATH_MAX];
+	int fd, rc;
+
+	image_path(space->folder, digest, path);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return err_set(e, -errno, "read %s: %s", path, strerror(errno));
+	rc = open_new(space, !encrypts, &w, e);
+	if (rc == 0)
+		rc = image_writer_copy(w, fd, cancel, e);
+	(void)close(fd);
+	if (rc == 0)
+		rc = image_writer_finish(w, digest, e);
+	if (rc == 0 && encrypts && data_file_retire(path) < 0)
+		rc = err_set(e, -errno, "link %s: %s", path, strerror(errno));
+	if (rc == 0)
+		rc = take_name(w, e);
+	(void)image_writer_free(w);
 	return rc;
 }
 
@@ -269,7 +331,8 @@ int image_scrub(const char *folder, const char *digest, uint64_t bytes_per_sec, 
 		return -errno;
 	sum = net_digest_new();
 	room = xcalloc(1, READ_BYTES);
-	while (rc == 0 && (n = read(fd, room, READ_BYTES)) != 0) {
+	for (uint64_t at = 0; rc == 0 && (n = data_file_read(fd, room, READ_BYTES, at)) != 0;
+	     at += n > 0 ? (size_t)n : 0) {
 		if (n > 0)
 			net_digest_add(sum, room, (size_t)n);
 		else if (errno != EINTR)
@@ -292,7 +355,7 @@ int image_read(const char *folder, const char *digest, uint64_t offset, size_t m
 	       uint64_t *ret_total)
 {
 	char path[IMAGE_PATH_MAX];
-	struct stat st;
+	struct stat st = {0};
 	ssize_t n;
 	int fd, rc = 0;
 
@@ -300,8 +363,8 @@ int image_read(const char *folder, const char *digest, uint64_t offset, size_t m
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return -errno;
-	n = pread(fd, buf_reserve(ret, max), max, (off_t)offset);
-	if (n < 0 || fstat(fd, &st) < 0)
+	n = data_file_read(fd, buf_reserve(ret, max), max, offset);
+	if (n < 0 || data_file_stat(fd, &st) < 0)
 		rc = -errno;
 	(void)close(fd);
 	if (rc < 0)
@@ -309,6 +372,52 @@ int image_read(const char *folder, const char *digest, uint64_t offset, size_t m
 	ret->len += (size_t)n;
 	*ret_total = (uint64_t)st.st_size;
 	return 0;
+}
+
+bool image_is_encrypted(const char *folder, const char *digest)
+{
+	char path[IMAGE_PATH_MAX];
+	bool is_encrypted;
+	int fd;
+
+	image_path(folder, digest, path);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	is_encrypted = data_file_is_encrypted(fd);
+	(void)close(fd);
+	return is_encrypted;
+}
+
+int image_run_tool(const struct child *c, const char *path, int output, struct buf *text)
+{
+	char file[DATA_FILE_SPEC_BYTES], name[sizeof file + 32];
+	int fd = open(path, O_RDONLY | O_CLOEXEC), input = fd < 0 ? -1 : data_file_share_with_qemu(fd, false),
+	    rc = -errno;
+	const char *argv[TOOL_ARGUMENTS_MAX + 1] = {0};
+	struct child tool = *c;
+
+	if (input < 0) {
+		if (fd >= 0)
+			(void)close(fd);
+		buf_append(text, "", 1);
+		return rc;
+	}
+	data_file_describe(fd, CHILD_INPUT_FD, file);
+	(void)close(fd);
+	for (size_t i = 0; c->argv[i]; i++) {
+		const char *at = strstr(c->argv[i], IMAGE_TOOL_FILE);
+
+		CHECK(i < TOOL_ARGUMENTS_MAX);
+		argv[i] = at ? name : c->argv[i];
+		if (at)
+			(void)snprintf(name, sizeof name, "%.*sjson:{\"file\":%s}", (int)(at - c->argv[i]), c->argv[i],
+				       file);
+	}
+	tool.argv = argv;
+	rc = child_run_with(&tool, input, output, text);
+	(void)close(input);
+	return rc;
 }
 
 /* ---- the folder ---- */

@@ -31,8 +31,10 @@ struct image_info {
 bool image_is_digest(const char *text);
 void image_path(const char *folder, const char *digest, char ret[IMAGE_PATH_MAX]);
 
-/* [worker] A new, empty file. */
+/* [worker] A new, empty file, which is a data file (base/storage/data_file.h). */
 [[nodiscard]] int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e);
+/* [worker] The same for a file that QEMU will open. */
+[[nodiscard]] int image_writer_open_plain(const struct image_space *space, struct image_writer **ret, struct err *e);
 /* [worker] Continue or create the file @path in @space. image_writer_free() does not remove it. */
 [[nodiscard]] int image_writer_resume(const struct image_space *space, const char *path, const _Atomic bool *cancel,
 				      struct image_writer **ret, struct err *e);
@@ -53,8 +55,21 @@ const char *image_writer_path(const struct image_writer *w);
 const char *image_writer_digest(const struct image_writer *w);
 /* [worker] After that: give it its name, which lasts. */
 [[nodiscard]] int image_writer_keep(struct image_writer *w, struct err *e);
+/* [worker] Append the content of the data file @fd. -ECANCELED. */
+[[nodiscard]] int image_writer_copy(struct image_writer *w, int fd, const _Atomic bool *cancel, struct err *e);
 /* [worker] What was not kept is removed. NULL is allowed; returns NULL. */
 struct image_writer *image_writer_free(struct image_writer *w);
+
+/* [worker] Replace the file by an encrypted or a plain one. A plain predecessor is left to data_files_sweep(). */
+[[nodiscard]] int image_convert(const struct image_space *space, const char *digest, bool encrypts,
+				const _Atomic bool *cancel, struct err *e);
+/* [any] */
+bool image_is_encrypted(const char *folder, const char *digest);
+
+/* The input, among the arguments of image_run_tool(). */
+#define IMAGE_TOOL_FILE "<the input>"
+/* [worker] As child_run(), for qemu-img on the data file @path. @output is -1, or becomes CHILD_OUTPUT_FD. */
+int image_run_tool(const struct child *c, const char *path, int output, struct buf *text);
 
 /* [worker] How many bytes the raw disk @fd must have by its partition table; 0: it has none. */
 uint64_t image_table_end(int fd);

@@ -75,13 +75,14 @@ static void progress_cb(void *ctx, const char *part, size_t n)
 	}
 }
 
-static int run_tool(struct image_fill *f, const char *const *argv, usec_t patience)
+/* @image is NULL if the tool reads none. */
+static int run_tool(struct image_fill *f, const char *const *argv, const char *image, usec_t patience)
 {
 	const struct child child = {
 		.argv = argv, .patience = patience, .cancel = &f->cancel, .told = progress_cb, .ctx = f};
 	struct buf text = {0};
 	const char *reason;
-	int rc = child_run(&child, &text);
+	int rc = image ? image_run_tool(&child, image, -1, &text) : child_run(&child, &text);
 
 	if (rc == EXIT_NO_TOOL)
 		(void)snprintf(f->why, sizeof f->why, "cannot run %s; install the package qemu-utils", argv[0]);
@@ -100,9 +101,8 @@ static int run_tool(struct image_fill *f, const char *const *argv, usec_t patien
 static void write_image(struct image_fill *f)
 {
 	char path[IMAGE_PATH_MAX];
-	const char *const convert[] = {"qemu-img", "convert",   "-p",   "-n",      "--target-is-zero",
-				       "-t",       "writeback", "-f",   f->format, "-O",
-				       "raw",      path,        f->uri, NULL};
+	const char *const convert[] = {"qemu-img", "convert", "-p", "-n",  "--target-is-zero", "-t",   "writeback",
+				       "-f",       f->format, "-O", "raw", IMAGE_TOOL_FILE,    f->uri, NULL};
 	const char *const flush[] = {"qemu-io", "-f", "raw", "-c", "flush", f->uri, NULL};
 
 	image_path(f->im->folder, f->digest, path);
@@ -110,9 +110,9 @@ static void write_image(struct image_fill *f)
 	if (f->rc < 0)
 		(void)snprintf(f->why, sizeof f->why, "the local copy of the image is damaged: %s", strerror(-f->rc));
 	else
-		f->rc = run_tool(f, convert, f->patience);
+		f->rc = run_tool(f, convert, path, f->patience);
 	if (f->rc == 0)
-		f->rc = run_tool(f, flush, FLUSH_MAX);
+		f->rc = run_tool(f, flush, NULL, FLUSH_MAX);
 }
 
 /* B19: the first volume of an image leaves a shadow on its nodes, which later ones share. */

@@ -3,6 +3,8 @@
  * raw disk what looks like another format, with a path of the host in it. */
 #include "agent/image/image_file.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -84,12 +86,12 @@ static bool ends_early(const char *text, uint64_t bytes, uint64_t cluster)
 
 static int check_qcow2(const char *path, uint64_t bytes, uint64_t cluster, const _Atomic bool *cancel, struct err *e)
 {
-	const char *const argv[] = {"qemu-img", "check", "--output=json", "-f", "qcow2", path, NULL};
+	const char *const argv[] = {"qemu-img", "check", "--output=json", "-f", "qcow2", IMAGE_TOOL_FILE, NULL};
 	const struct child child = {
 		.argv = argv, .patience = CHECK_PATIENCE + (bytes >> 30) * CHECK_PER_GIB, .cancel = cancel};
 	struct buf text = {0};
 	char reason[120];
-	int rc = child_run(&child, &text);
+	int rc = image_run_tool(&child, path, -1, &text);
 
 	find_reason((char *)text.data, reason);
 	if (rc == 127)
@@ -218,9 +220,9 @@ int image_inspect(const char *path, const _Atomic bool *cancel, struct image_inf
 	struct image_info info = {0};
 	struct stat st = {0};
 	int fd = open(path, O_RDONLY | O_CLOEXEC), rc;
-	ssize_t n = fd < 0 ? -1 : pread(fd, head, sizeof head, 0);
+	ssize_t n = fd < 0 ? -1 : data_file_read(fd, head, sizeof head, 0);
 
-	if (n < 0 || fstat(fd, &st) < 0) {
+	if (n < 0 || data_file_stat(fd, &st) < 0) {
 		rc = err_set(e, -errno, "read %s: %s", path, strerror(errno));
 	} else {
 		rc = inspect_head(path, fd, head, (size_t)n, (uint64_t)st.st_size, cancel, &info, e);

@@ -2,8 +2,9 @@
  * The partition table of a raw disk, as far as it says how large the disk is: UEFI's specification, chapter 5. */
 #include "agent/image/image_file.h"
 
+#include "base/storage/data_file.h"
+
 #include <string.h>
-#include <unistd.h>
 
 #define SECTOR        512
 #define MBR_ENTRIES   446
@@ -27,7 +28,7 @@ static uint64_t end_of_gpt(int fd)
 	uint8_t head[SECTOR], entry[GPT_ENTRY_MIN];
 	uint64_t at, n, size, end;
 
-	if (pread(fd, head, sizeof head, SECTOR) != sizeof head || memcmp(head, "EFI PART", 8) != 0)
+	if (data_file_read(fd, head, sizeof head, SECTOR) != sizeof head || memcmp(head, "EFI PART", 8) != 0)
 		return 0;
 	end = little_endian(head + 32, 8) + 1;
 	at = little_endian(head + 72, 8);
@@ -40,7 +41,7 @@ static uint64_t end_of_gpt(int fd)
 	for (uint64_t i = 0; i < n && i < GPT_MAX; i++) {
 		uint64_t last;
 
-		if (pread(fd, entry, sizeof entry, (off_t)(at * SECTOR + i * size)) != sizeof entry)
+		if (data_file_read(fd, entry, sizeof entry, at * SECTOR + i * size) != sizeof entry)
 			break;
 		last = little_endian(entry + 40, 8);
 		if (little_endian(entry, 8) && last < UINT64_MAX / SECTOR && last >= end)
@@ -55,7 +56,7 @@ uint64_t image_table_end(int fd)
 	uint8_t mbr[SECTOR];
 	uint64_t end = 0;
 
-	if (pread(fd, mbr, sizeof mbr, 0) != sizeof mbr || mbr[510] != 0x55 || mbr[511] != 0xaa)
+	if (data_file_read(fd, mbr, sizeof mbr, 0) != sizeof mbr || mbr[510] != 0x55 || mbr[511] != 0xaa)
 		return 0;
 	for (size_t i = 0; i < 4; i++) {
 		const uint8_t *entry = mbr + MBR_ENTRIES + 16 * i;

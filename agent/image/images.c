@@ -4,6 +4,7 @@
 
 #include "agent/image/images_internal.h"
 #include "agent/image/scrub.h"
+#include "base/storage/data_file.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -54,11 +55,13 @@ static void add_file(void *ctx, const char *digest)
 {
 	struct images *im = ctx;
 
-	if (image_find(im, digest))
-		return;
-	im->files = xrealloc(im->files, (im->n_files + 1) * sizeof *im->files);
-	im->files[im->n_files] = (struct image){.used = clock_boottime()};
-	memcpy(im->files[im->n_files++].digest, digest, DIGEST_BYTES_MAX);
+	if (!image_find(im, digest)) {
+		im->files = xrealloc(im->files, (im->n_files + 1) * sizeof *im->files);
+		im->files[im->n_files] = (struct image){.used = clock_boottime()};
+		memcpy(im->files[im->n_files++].digest, digest, DIGEST_BYTES_MAX);
+	}
+	image_find(im, digest)->is_encrypted = image_is_encrypted(im->folder, digest);
+	im->encryption.is_settled = false;
 }
 
 /* When the file, or what is said of it, was changed last, in nanoseconds; 0: it is not there. Many guests start at once
@@ -141,6 +144,7 @@ static void drop(struct images *im, struct image *i)
 {
 	struct removal *r = xcalloc(1, sizeof *r);
 
+	image_encryption_cancel(i);
 	r->job.run = remove_run;
 	r->job.done = free_job;
 	if (image_drop(im->folder, i->digest, r->part))
@@ -343,7 +347,7 @@ static void look_for_unused(struct images *im)
 	for (size_t i = 0; i < im->n_files && im->config.keep_files; i++) {
 		struct image *f = &im->files[i];
 
-		if (now - f->used < im->config.keep_files || f->asking || f->verifying)
+		if (now - f->used < im->config.keep_files || f->asking || f->verifying || f->conversion)
 			continue;
 		f->asking = true;
 		tell(im, f->digest, false, true);
@@ -375,8 +379,10 @@ static void look(struct images *im)
 	n = store_files(im->config.store, files, FILES_MAX);
 	for (size_t i = 0; i < n; i++)
 		look_at(im, &files[i], all);
-	if (node_knows(im->config.node))
+	if (node_knows(im->config.node)) {
 		image_shadows_step(im, files, n);
+		image_encryption_step(im);
+	}
 	look_for_missing(im, files);
 	look_for_unused(im);
 	free(files);
@@ -394,6 +400,8 @@ static bool is_ready(struct images *im, const char *digest)
 		image_fetch_begin(im, digest);
 		return false;
 	}
+	if (!image_is_for_qemu(im, i))
+		return false;
 	if (i->checked && clock_boottime() - i->checked < GOOD_FOR && i->changed == changed_at(im, digest))
 		return true;
 	image_check(im, i);
@@ -478,10 +486,17 @@ static void describe(struct images *im)
 
 /* ---- life ---- */
 
+static void follow_level(struct images *im)
+{
+	if (store_level(im->config.store) >= FEATURE_ENCRYPTED_FILES)
+		data_files_enable();
+}
+
 void images_step(struct images *im)
 {
 	usec_t now = clock_boottime();
 
+	follow_level(im);
 	image_fetch_step(im);
 	image_fill_step(im);
 	if (now < im->next_look)
@@ -500,6 +515,7 @@ struct images *images_open(const struct images_config *config)
 	im->progress = clock_steady();
 	(void)snprintf(im->folder, sizeof im->folder, "%.900s/images", config->dir);
 	im->space.folder = im->folder;
+	follow_level(im);
 	image_scan(im->folder, add_file, im);
 	return im;
 }
@@ -509,6 +525,8 @@ void images_close(struct images *im)
 	atomic_store(&im->closing, true);
 	image_fetch_close(im);
 	image_fill_close(im);
+	for (size_t i = 0; i < im->n_files; i++)
+		image_encryption_cancel(&im->files[i]);
 }
 
 struct images *images_free(struct images *im)

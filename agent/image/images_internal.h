@@ -19,6 +19,9 @@ struct image {
 	uint64_t written; /* the file, then */
 	bool verifying;
 	bool asking; /* that it is here, or shall go, is being logged */
+	bool is_encrypted;
+	struct image_conversion *conversion; /* to the other form; NULL: none is running */
+	usec_t convert_after;
 };
 
 /* A file that could not be had: with whom to go on, and when. */
@@ -44,6 +47,13 @@ struct image_sweep {
 	uint32_t used; /* a checksum of the digests */
 };
 
+struct image_encryption {
+	bool is_busy;     /* a file is being encrypted, or retired ones are being overwritten */
+	bool is_settled;  /* every file had the right form at @changes */
+	uint64_t changes; /* of the store */
+	usec_t sweep_due;
+};
+
 struct image_upload;
 struct image_fetch;
 struct image_fill;
@@ -65,6 +75,7 @@ struct images {
 	size_t serving;                   /* pieces that are being read for others */
 	usec_t next_look;
 	struct image_sweep sweep;
+	struct image_encryption encryption;
 	usec_t progress; /* a piece of any file came then, or the agent began */
 	_Atomic bool closing;
 };
@@ -83,6 +94,13 @@ void image_check(struct images *im, struct image *i);
 
 /* image_upload.c: those that wait for an answer that does not come any more. */
 void image_uploads_free(struct images *im);
+
+/* image_encrypt.c: encrypt and decrypt files as the applied state requires, which must be current. */
+void image_encryption_step(struct images *im);
+/* End the conversion of @i, if one is running. */
+void image_encryption_cancel(struct image *i);
+/* Whether QEMU can open the file. If not, that is seen to. */
+bool image_is_for_qemu(struct images *im, struct image *i);
 
 /* image_fill.c */
 void image_fill_step(struct images *im);

@@ -3,6 +3,8 @@
  * after its checksum matches, and then validated like an upload. */
 #include "agent/job/hub_download.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -53,6 +55,17 @@ static int fetch(struct job_attempt *a, const char *path, const struct worker_do
 	return rc;
 }
 
+static int run_decompressor(struct job_attempt *a, int fd, struct image_writer *writer, struct err *e)
+{
+	int input = data_file_share_stream(fd), rc;
+
+	if (input < 0)
+		return err_set(e, -EAGAIN, "read the downloaded file: %s", strerror(errno));
+	rc = run_worker(a, WORKER_DECOMPRESS, input, writer, e);
+	(void)close(input);
+	return rc;
+}
+
 /* If the file at @path is compressed, replaces @writer with one for its content. */
 static int decompress(struct job_attempt *a, const char *path, struct image_writer **writer, struct err *e)
 {
@@ -61,11 +74,11 @@ static int decompress(struct job_attempt *a, const char *path, struct image_writ
 
 	if (fd < 0)
 		return err_set(e, -EIO, "read %s: %s", path, strerror(errno));
-	if (pread(fd, magic, sizeof magic, 0) == sizeof magic && compression_program(magic, sizeof magic)) {
+	if (data_file_read(fd, magic, sizeof magic, 0) == sizeof magic && compression_program(magic, sizeof magic)) {
 		*writer = image_writer_free(*writer);
 		rc = image_writer_open(images_space(a->config->core->images), writer, e);
 		if (rc == 0)
-			rc = run_worker(a, WORKER_DECOMPRESS, fd, *writer, e);
+			rc = run_decompressor(a, fd, *writer, e);
 		if (rc == 0)
 			rc = image_writer_finish(*writer, NULL, e);
 	}

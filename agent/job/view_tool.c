@@ -121,9 +121,10 @@ static int run_tool(struct run *r)
 
 	if (pipe2(output, O_CLOEXEC) < 0)
 		return err_set(r->error, -EAGAIN, "create a pipe: %s", strerror(errno));
-	pid = spawn_start(&(struct spawn){.argv = r->tool->argv,
-					  .fds = {SPAWN_FD(view), SPAWN_FD(output[1]), SPAWN_FD(output[1])},
-					  .dies_with_thread = true});
+	pid = spawn_start(
+		&(struct spawn){.argv = r->tool->argv,
+				.fds = {SPAWN_FD(view), SPAWN_FD(output[1]), SPAWN_FD(output[1]), r->tool->output},
+				.dies_with_thread = true});
 	(void)close(output[1]);
 	rc = pid < 0 ? err_set(r->error, -EAGAIN, "run qemu-img: %s; install the package qemu-utils", strerror(-pid))
 		     : supervise(r, output[0]);

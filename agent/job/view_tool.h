@@ -9,9 +9,12 @@
 #define VIEW_TOOL_FILE \
 	"json:{\"file\":{\"driver\":\"nbd\",\"export\":\"view\",\"server\":{\"type\":\"fd\",\"str\":\"0\"}}}"
 
+#define VIEW_TOOL_OUTPUT_FD 3
+
 struct view_tool {
 	const char *volume;      /* its ID */
 	const char *const *argv; /* with -p, for the job's progress */
+	int output;              /* SPAWN_FD() of a descriptor that the tool gets as VIEW_TOOL_OUTPUT_FD */
 	unsigned pass, passes;   /* this is run number @pass, from 0, of those that the job needs */
 	/* An error of either ends the run. */
 	int (*check)(void *ctx, struct err *e); /* [loop] until the view exists */

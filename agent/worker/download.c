@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 struct download {
@@ -43,7 +44,8 @@ int decompress_run(const struct worker *w, struct err *e)
 	int rc;
 
 	(void)w;
-	if (pread(WORKER_INPUT_FD, magic, sizeof magic, 0) == sizeof magic)
+	if (pread(WORKER_INPUT_FD, magic, sizeof magic, 0) == sizeof magic ||
+	    recv(WORKER_INPUT_FD, magic, sizeof magic, MSG_PEEK | MSG_WAITALL) == sizeof magic) /* an encrypted file */
 		argv[0] = compression_program(magic, sizeof magic);
 	if (!argv[0])
 		return err_set(e, -EIO, "cannot read the downloaded file");

@@ -5,7 +5,7 @@ pkg_check_modules(SECCOMP REQUIRED IMPORTED_TARGET libseccomp>=2.5)
 pkg_check_modules(SSL REQUIRED IMPORTED_TARGET openssl>=3.0)
 # kedge links only the first library. The dependencies of the second are slow to load.
 kedge_library(convert_disk SOURCES boot.c disk.c format.c package.c part.c tool.c vmdk.c
-  LINK kedge_proto PkgConfig::SECCOMP PkgConfig::ZLIB)
+  LINK kedge_proto kedge_storage PkgConfig::SECCOMP PkgConfig::ZLIB)
 kedge_library(convert SOURCES esxi.c machine.c manifest.c output.c ova.c ovf.c ovf_write.c vmx.c vsphere.c xml.c
   disk_set.c hardware.c libvirt.c proxmox.c uefi.c vma.c
   mirror.c qemu_host.c receiver.c target.c

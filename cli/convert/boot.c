@@ -2,8 +2,10 @@
  * Tells a system disk from a data disk by its partition table. */
 #include "cli/convert/disk.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #define HEAD_BYTES (34 * SECTOR_BYTES) /* an MBR and a GPT */
 #define GUID_ESP   "\x28\x73\x2a\xc1\x1f\xf8\xd2\x11\xba\x4b\x00\xa0\xc9\x3e\xc9\x3b"
@@ -16,8 +18,8 @@ int disk_read_start(const struct disk *d, size_t n, struct buf *ret, struct err 
 {
 	char source[2 * TOOL_NAME_BYTES], target[TOOL_NAME_BYTES];
 	const char *const argv[] = {"qemu-img", "convert", "-O", "raw", source, target, NULL};
-	struct part start = {.fd = -1};
-	int rc = part_create(NULL, &start, e);
+	struct part start = {.fd = memfd_create("start", MFD_CLOEXEC)};
+	int rc = start.fd < 0 ? err_set(e, PROTO_E_INVALID, "create a temporary file: %s", strerror(errno)) : 0;
 
 	(void)snprintf(source, sizeof source, "json:{\"driver\":\"raw\",\"size\":%zu,\"file\":%s}", n,
 		       d->name + strlen("json:"));

@@ -3,6 +3,7 @@
  * generated one that names the extents as /dev/fd/N. */
 #include "cli/convert/disk.h"
 
+#include "base/storage/data_file.h"
 #include "cli/convert/vmdk.h"
 
 #include <errno.h>
@@ -11,7 +12,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #define CHECK_LEAKS 3 /* the exit code of qemu-img check for unused clusters */
@@ -44,17 +44,14 @@ static void note_origin(struct disk *d, const struct part *data)
 
 static void set_name(struct disk *d, const struct part *file)
 {
-	char range[100] = "";
-	struct stat st;
-	bool is_device = fstat(file->fd, &st) == 0 && S_ISBLK(st.st_mode);
+	char range[100] = "", spec[DATA_FILE_SPEC_BYTES];
 
+	data_file_describe(file->fd, file->fd, spec);
 	if (file->offset > 0) /* tar pads members to whole sectors */
 		(void)snprintf(range, sizeof range, "{\"driver\":\"raw\",\"offset\":%llu,\"size\":%llu,\"file\":",
 			       (unsigned long long)file->offset,
 			       (unsigned long long)(file->size + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES);
-	CHECK(snprintf(d->name, sizeof d->name,
-		       "json:{\"driver\":%s,\"file\":%s{\"driver\":\"%s\",\"filename\":\"/dev/fd/%d\"}%s}",
-		       drivers[d->format], range, is_device ? "host_device" : "file", file->fd,
+	CHECK(snprintf(d->name, sizeof d->name, "json:{\"driver\":%s,\"file\":%s%s%s}", drivers[d->format], range, spec,
 		       range[0] ? "}" : "") < (int)sizeof d->name);
 }
 
@@ -87,8 +84,8 @@ static int check_extent(const struct vmdk_extent *x, struct part *file, watch_fn
 	return rc == 0 && file->offset > 0 ? part_extract(file, false, watch, e) : rc;
 }
 
-static int add_extent(struct disk *d, struct package *p, const char *descriptor, const struct vmdk_extent *x,
-		      struct buf *text, struct err *e)
+static int open_extent(struct disk *d, struct package *p, const char *descriptor, const struct vmdk_extent *x,
+		       struct part *ret, struct err *e)
 {
 	const char *slash = strrchr(descriptor, '/');
 	char name[2 * PACKAGE_NAME_BYTES];
@@ -107,6 +104,18 @@ static int add_extent(struct disk *d, struct package *p, const char *descriptor,
 		part_close(&file);
 		return err_wrap(e, rc, "%.100s", x->file);
 	}
+	*ret = file;
+	return 0;
+}
+
+static int add_extent(struct disk *d, struct package *p, const char *descriptor, const struct vmdk_extent *x,
+		      struct buf *text, struct err *e)
+{
+	struct part file = {.fd = -1};
+	int rc = open_extent(d, p, descriptor, x, &file, e);
+
+	if (rc < 0)
+		return rc;
 	keep(d, file.fd);
 	if (x->type == EXTENT_SPARSE)
 		buf_printf(text, "RW %llu SPARSE \"/dev/fd/%d\"\n", (unsigned long long)x->sectors, file.fd);
@@ -138,14 +147,41 @@ static int use_descriptor(struct disk *d, const struct buf *text, struct err *e)
 	return part_append(&file, text->data, text->len, e);
 }
 
-static int open_extents(struct disk *d, struct package *p, const char *name, const struct part *file, struct err *e)
+/* A descriptor can name only plain files, so the encrypted extents are joined to a raw disk. */
+static int join_extents(struct disk *d, struct package *p, const char *descriptor, const struct vmdk *v, struct err *e)
 {
-	struct vmdk *v = xcalloc(1, sizeof *v);
-	struct buf given = {0}, text = {0};
-	int rc = part_text(file, &given, e);
+	struct part whole = {.fd = -1};
+	int rc = part_create(NULL, &whole, e);
 
-	if (rc == 0)
-		rc = vmdk_parse((char *)given.data, v, e);
+	if (rc < 0)
+		return rc;
+	keep(d, whole.fd);
+	for (const struct vmdk_extent *x = v->extents; rc == 0 && x < v->extents + v->n_extents; x++) {
+		struct part file = {.fd = -1};
+
+		if (x->type != EXTENT_FLAT)
+			return err_set(
+				e, PROTO_E_INVALID,
+				"an encrypted node cannot read a VMDK that is split into sparse files; use kedge "
+				"import on a workstation");
+		rc = open_extent(d, p, descriptor, x, &file, e);
+		if (rc < 0)
+			return rc;
+		file.offset += x->start * SECTOR_BYTES;
+		file.size = x->sectors * SECTOR_BYTES;
+		rc = part_stream(&file, part_append, &whole, p->watch, e);
+		part_close(&file);
+	}
+	d->format = DISK_RAW;
+	set_name(d, &whole);
+	return rc;
+}
+
+static int describe_extents(struct disk *d, struct package *p, const char *name, const struct vmdk *v, struct err *e)
+{
+	struct buf text = {0};
+	int rc = 0;
+
 	raise_file_limit();
 	buf_printf(&text, "# Disk DescriptorFile\nversion=1\nCID=fffffffe\nparentCID=ffffffff\n"
 			  "createType=\"twoGbMaxExtentSparse\"\n");
@@ -154,8 +190,21 @@ static int open_extents(struct disk *d, struct package *p, const char *name, con
 						       : add_extent(d, p, name, &v->extents[i], &text, e);
 	if (rc == 0)
 		rc = use_descriptor(d, &text, e);
-	buf_free(&given);
 	buf_free(&text);
+	return rc;
+}
+
+static int open_extents(struct disk *d, struct package *p, const char *name, const struct part *file, struct err *e)
+{
+	struct vmdk *v = xcalloc(1, sizeof *v);
+	struct buf given = {0};
+	int rc = part_text(file, &given, e);
+
+	if (rc == 0)
+		rc = vmdk_parse((char *)given.data, v, e);
+	if (rc == 0)
+		rc = (data_file_is_encrypted(file->fd) ? join_extents : describe_extents)(d, p, name, v, e);
+	buf_free(&given);
 	free(v);
 	return rc;
 }
@@ -304,10 +353,14 @@ int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err 
 
 int disk_to_qcow2(const struct disk *d, int fd, struct err *e)
 {
-	char target[TOOL_NAME_BYTES];
-	const char *const argv[] = {"qemu-img", "convert", "-p", "-O", "qcow2", d->name, target, NULL};
+	char spec[DATA_FILE_SPEC_BYTES], target[TOOL_NAME_BYTES];
+	const char *const argv[] = {"qemu-img", "convert", "-p",    "-n",   "--target-is-zero",
+				    "-O",       "qcow2",   d->name, target, NULL};
 
-	tool_file_name(fd, target);
+	if (data_file_begin(fd, NULL) < 0 || data_file_format_qcow2(fd, d->size) < 0)
+		return err_set(e, PROTO_E_INVALID, "write the image: %s", strerror(errno));
+	data_file_describe(fd, fd, spec);
+	(void)snprintf(target, sizeof target, "json:{\"file\":%s}", spec);
 	return run(d, argv, fd, NULL, e);
 }
 

@@ -2,6 +2,8 @@
  * An OVA as a package. The archive is indexed and never unpacked, so its member names do not reach the file system. */
 #include "cli/convert/package.h"
 
+#include "base/storage/data_file.h"
+
 #include <archive.h>
 #include <archive_entry.h>
 #include <errno.h>
@@ -111,14 +113,39 @@ static int add(struct ova *o, struct archive_entry *entry, uint64_t offset, stru
 	return 0;
 }
 
+struct reader {
+	const struct part *file;
+	uint64_t at;
+	uint8_t block[BLOCK_BYTES];
+};
+
+static la_int64_t skip_cb(struct archive *, void *reader, la_int64_t wanted)
+{
+	struct reader *r = reader;
+	uint64_t n = r->file->size - r->at < (uint64_t)wanted ? r->file->size - r->at : (uint64_t)wanted;
+
+	r->at += n;
+	return (la_int64_t)n;
+}
+
+static la_ssize_t read_cb(struct archive *a, void *reader, const void **ret)
+{
+	struct reader *r = reader;
+	la_int64_t n = skip_cb(a, r, sizeof r->block);
+
+	*ret = r->block;
+	return part_read(r->file, r->at - (uint64_t)n, r->block, (size_t)n) ? n : ARCHIVE_FATAL;
+}
+
 static int index_members(struct ova *o, struct err *e)
 {
+	struct reader reader = {.file = &o->file};
 	struct archive *a = archive_read_new();
 	struct archive_entry *entry;
 	int rc = 0, status;
 
 	CHECK(a && archive_read_support_format_tar(a) == ARCHIVE_OK);
-	if (archive_read_open_fd(a, o->file.fd, BLOCK_BYTES) != ARCHIVE_OK)
+	if (archive_read_open2(a, &reader, NULL, read_cb, skip_cb, NULL) != ARCHIVE_OK)
 		rc = err_set(e, PROTO_E_INVALID, "not a tar archive; if it is compressed, decompress it first");
 	while (rc == 0 && (status = archive_read_next_header(a, &entry)) != ARCHIVE_EOF)
 		rc = status == ARCHIVE_OK || status == ARCHIVE_WARN /* a name that is not in our locale */
@@ -140,7 +167,7 @@ int package_from_ova(const char *path, watch_fn watch, struct package **ret, str
 
 	o->package = (struct package){.watch = watch, .open = ova_open, .free = ova_free};
 	o->file.fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	if (o->file.fd < 0 || fstat(o->file.fd, &st) < 0) {
+	if (o->file.fd < 0 || data_file_stat(o->file.fd, &st) < 0) {
 		rc = err_set(e, PROTO_E_INVALID, "%s", strerror(errno));
 	} else {
 		o->file.size = (uint64_t)st.st_size;

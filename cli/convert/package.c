@@ -2,6 +2,8 @@
  * What all kinds of packages share, and the kind that is a local directory. */
 #include "cli/convert/package.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -140,6 +142,7 @@ static int directory_open(struct package *p, const char *name, struct part *ret,
 	fd = open(real, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 	if (fd < 0)
 		return err_set(e, PROTO_E_INVALID, "%s", strerror(errno));
+	(void)!data_file_stat(fd, &st);
 	*ret = (struct part){.fd = fd, .size = (uint64_t)st.st_size};
 	return 0;
 }

@@ -2,6 +2,8 @@
  * Reads, copies and decompresses ranges of files in constant memory. */
 #include "cli/convert/part.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -18,7 +20,7 @@
 
 bool part_read(const struct part *p, uint64_t at, void *ret, size_t n)
 {
-	return at <= p->size && n <= p->size - at && pread(p->fd, ret, n, (off_t)(p->offset + at)) == (ssize_t)n;
+	return at <= p->size && n <= p->size - at && data_file_read(p->fd, ret, n, p->offset + at) == (ssize_t)n;
 }
 
 int part_text(const struct part *p, struct buf *ret, struct err *e)
@@ -64,9 +66,12 @@ int part_create(const char *directory, struct part *ret, struct err *e)
 		directory = tmp && tmp[0] ? tmp : "/var/tmp"; /* /tmp is often in memory */
 	(void)snprintf(path, sizeof path, "%s/.kedge-XXXXXX", directory);
 	fd = mkostemp(path, O_CLOEXEC);
+	if (fd >= 0 && unlink(path) == 0 && data_file_begin(fd, NULL) < 0) {
+		(void)close(fd);
+		fd = -1;
+	}
 	if (fd < 0)
 		return err_set(e, PROTO_E_INVALID, "create a temporary file in %s: %s", directory, strerror(errno));
-	(void)unlink(path);
 	*ret = (struct part){.fd = fd};
 	return 0;
 }
@@ -76,8 +81,7 @@ int part_append(void *part, const uint8_t *data, size_t n, struct err *e)
 	struct part *p = part;
 	bool is_zero = n == 0 || (data[0] == 0 && memcmp(data, data + 1, n - 1) == 0);
 
-	errno = ENOSPC; /* of a short write */
-	if (is_zero ? ftruncate(p->fd, (off_t)(p->size + n)) < 0 : pwrite(p->fd, data, n, (off_t)p->size) != (ssize_t)n)
+	if ((is_zero ? data_file_truncate(p->fd, p->size + n) : data_file_write(p->fd, data, n, p->size)) < 0)
 		return err_set(e, PROTO_E_INVALID, "write a temporary file: %s; set TMPDIR to another directory",
 			       strerror(errno));
 	p->size += n;

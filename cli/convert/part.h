@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A range of an open file, such as a member of an archive, and unnamed temporary files. */
+ * A range of an open file, such as a member of an archive, and unnamed temporary files. All are data files
+ * (base/storage/data_file.h), which are encrypted in the job of an encrypted node. */
 #ifndef KEDGE_CONVERT_PART_H
 #define KEDGE_CONVERT_PART_H
 

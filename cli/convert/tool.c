@@ -2,6 +2,8 @@
  * Confines qemu-img without privileges: Landlock limits the files, and seccomp the system calls. */
 #include "cli/convert/tool.h"
 
+#include "base/storage/data_file.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -32,6 +34,11 @@
 #define ACCESS_READ  LANDLOCK_ACCESS_FS_READ_FILE
 #define ACCESS_WRITE (ACCESS_READ | LANDLOCK_ACCESS_FS_WRITE_FILE)
 #define ACCESS_RUN   (ACCESS_READ | LANDLOCK_ACCESS_FS_READ_DIR | LANDLOCK_ACCESS_FS_EXECUTE)
+
+/* An encrypted file, which the tool reaches over NBD. */
+struct share {
+	int file, socket;
+};
 
 /* ---- in the child ---- */
 
@@ -79,7 +86,18 @@ static bool limit_calls(int fd)
 	return n > 0 && prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) == 0;
 }
 
-[[noreturn]] static void become(const struct tool *t, int out, pid_t parent)
+/* Each socket takes the number of its file. */
+static bool replace_files(const struct buf *shares)
+{
+	const struct share *all = (const void *)shares->data;
+
+	for (size_t i = 0; i < shares->len / sizeof *all; i++)
+		if (dup2(all[i].socket, all[i].file) < 0)
+			return false;
+	return true;
+}
+
+[[noreturn]] static void become(const struct tool *t, const struct buf *shares, int out, pid_t parent)
 {
 	const struct rlimit data = {DATA_BYTES_MAX, DATA_BYTES_MAX}, core = {0, 0};
 	char *const environment[] = {NULL};
@@ -88,8 +106,8 @@ static bool limit_calls(int fd)
 	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	(void)setsid(); /* the parent handles Ctrl-C */
 	if (getppid() != parent || null < 0 || dup2(null, 0) < 0 || dup2(out, 1) < 0 || dup2(out, 2) < 0 ||
-	    close_range(3, ~0U, CLOSE_RANGE_CLOEXEC) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
-	    !limit_files(t) || !limit_calls(out))
+	    !replace_files(shares) || close_range(3, ~0U, CLOSE_RANGE_CLOEXEC) < 0 ||
+	    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || !limit_files(t) || !limit_calls(out))
 		_exit(EXIT_UNCONFINED);
 	(void)setrlimit(RLIMIT_DATA, &data);
 	(void)setrlimit(RLIMIT_CORE, &core);
@@ -176,7 +194,19 @@ static int explain(const struct tool *t, int status, char *text, struct err *e)
 	return err_set(e, PROTO_E_INVALID, "%.250s", after_name ? after_name + strlen("}': ") : line);
 }
 
-int tool_run(const struct tool *t, struct buf *ret_text, struct err *e)
+static bool add_share(int fd, bool is_writable, struct buf *shares)
+{
+	struct share share = {.file = fd};
+
+	if (fd < 0 || !data_file_is_encrypted(fd))
+		return true;
+	share.socket = data_file_share_with_qemu(fd, is_writable);
+	if (share.socket >= 0)
+		buf_append(shares, &share, sizeof share);
+	return share.socket >= 0;
+}
+
+static int run(const struct tool *t, const struct buf *shares, struct buf *ret_text, struct err *e)
 {
 	pid_t parent = getpid(), pid;
 	struct buf text = {0};
@@ -186,7 +216,7 @@ int tool_run(const struct tool *t, struct buf *ret_text, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "create a socket pair: %s", strerror(errno));
 	pid = fork();
 	if (pid == 0)
-		become(t, ends[1], parent);
+		become(t, shares, ends[1], parent);
 	if (pid > 0 && (!write_filter(ends[0], pid) || shutdown(ends[0], SHUT_WR) < 0))
 		(void)kill(pid, SIGKILL);
 	(void)close(ends[1]);
@@ -203,6 +233,22 @@ int tool_run(const struct tool *t, struct buf *ret_text, struct err *e)
 	if (rc == 0 && status != 0 && status != W_EXITCODE(t->tolerated, 0))
 		rc = explain(t, status, (char *)text.data, e);
 	buf_free(&text);
+	return rc;
+}
+
+int tool_run(const struct tool *t, struct buf *ret_text, struct err *e)
+{
+	struct buf shares = {};
+	bool ok = add_share(t->output, true, &shares);
+	int rc;
+
+	for (size_t i = 0; ok && i < t->n_inputs; i++)
+		ok = add_share(t->inputs[i], false, &shares);
+	rc = ok ? run(t, &shares, ret_text, e)
+		: err_set(e, PROTO_E_INVALID, "create a socket pair: %s", strerror(errno));
+	for (size_t i = 0; i < shares.len / sizeof(struct share); i++)
+		(void)close(((struct share *)(void *)shares.data)[i].socket);
+	buf_free(&shares);
 	return rc;
 }
 

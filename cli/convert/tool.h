@@ -9,7 +9,7 @@
 
 struct tool {
 	const char *const *argv;
-	const int *inputs; /* files that it may read as /dev/fd/N, or sockets */
+	const int *inputs; /* data files that it may read, by the names of data_file_describe(), or sockets */
 	size_t n_inputs;
 	int output; /* a file that it may write, or a socket; -1: none */
 	watch_fn watch;

@@ -3,6 +3,7 @@
 #include "cli/imports/import.h"
 
 #include "base/node_import.h"
+#include "base/storage/data_file.h"
 #include "cli/convert.h"
 #include "cli/client/disk_stream.h"
 #include "cli/output/transfer.h"
@@ -172,6 +173,7 @@ int command_import(const struct args *args, struct err *e)
 	int rc;
 
 	im->args = *args;
+	data_grant_inherit();
 	import_take_omissions(im);
 	rpc_keep_connection(true);
 	if (step)

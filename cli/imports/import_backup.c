@@ -3,6 +3,7 @@
  */
 #include "cli/imports/import.h"
 
+#include "base/storage/data_file.h"
 #include "cli/output/transfer.h"
 
 #include <errno.h>
@@ -43,7 +44,7 @@ int import_read_backup(struct import *im, const char *path, struct err *e)
 	int rc;
 
 	file->fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	if (file->fd < 0 || fstat(file->fd, &st) < 0) {
+	if (file->fd < 0 || data_file_stat(file->fd, &st) < 0) {
 		rc = err_set(e, PROTO_E_INVALID, "%s", strerror(errno));
 	} else {
 		file->size = (uint64_t)st.st_size;
@@ -79,8 +80,7 @@ static int store(void *extraction, unsigned device, uint64_t offset, const uint8
 			x->has_write_failed = rc < 0;
 			return rc;
 		}
-		errno = ENOSPC;
-		if (pwrite(x->files[i].fd, data, n, (off_t)offset) != (ssize_t)n)
+		if (data_file_write(x->files[i].fd, data, n, offset) < 0)
 			return err_set(e, PROTO_E_INVALID, "write a temporary file: %s", strerror(errno));
 	}
 	return 0;
@@ -210,7 +210,7 @@ int import_unpack_backup(struct import *im, struct err *e)
 
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
 		rc = part_create(im->args.output, &x->files[i], e);
-		if (rc == 0 && ftruncate(x->files[i].fd, (off_t)m->disks[i].size) < 0) {
+		if (rc == 0 && data_file_truncate(x->files[i].fd, m->disks[i].size) < 0) {
 			rc = err_set(e, PROTO_E_INVALID, "create a temporary file: %s", strerror(errno));
 			part_close(&x->files[i]);
 		}

@@ -2,6 +2,7 @@
  * The life cycle of the audit trail, and the queue between the loop and the disk. */
 #include "features/audit/internal.h"
 #include "agent/service/service.h"
+#include "base/storage/data_file.h"
 #include "features/audit/kinds/audit_policy.h"
 #include "proto/resource/note.h"
 #include "store/history/interruptions.h"
@@ -16,6 +17,9 @@
 #define HUNG_AFTER      (20 * USEC_PER_SEC)
 #define LOOK_EVERY      (250 * USEC_PER_MS)
 
+constexpr int ENCRYPTED_AT_ONCE = 4; /* segments, for which new entries wait */
+constexpr usec_t ENCRYPT_RETRY = 600 * USEC_PER_SEC;
+
 struct audit *audit_open(const struct audit_config *config)
 {
 	struct audit *a = xcalloc(1, sizeof *a);
@@ -23,6 +27,7 @@ struct audit *audit_open(const struct audit_config *config)
 	a->config = *config;
 	a->status.is_known = true;
 	a->writing.work.data = a;
+	CHECK(uv_rwlock_init(&a->copies) == 0);
 	(void)snprintf(a->dir, sizeof a->dir, "%s/audit", config->dir);
 	for (enum stream stream = 0; stream < STREAMS; stream++) {
 		a->chains[stream].writer.end = (struct segment){.number = config->number, .stream = stream};
@@ -95,6 +100,37 @@ void audit_enqueue_note(struct audit *a, enum stream stream, const char *action,
 
 static void write_step(struct audit *a, usec_t now);
 
+/* Encrypts some of the segments that predate encryption. Returns 0 if none is left, or an error if only failing ones
+ * are. */
+static int encrypt_some(struct audit *a, struct err *e)
+{
+	struct segments all;
+	int rc = segments_list(a->dir, NULL, &all, e), n = 0;
+
+	for (size_t i = 0; i < all.n && n < ENCRYPTED_AT_ONCE; i++) {
+		int one;
+
+		uv_rwlock_wrlock(&a->copies);
+		one = segment_encrypt(a->dir, &all.v[i], e);
+		uv_rwlock_wrunlock(&a->copies);
+		n += one > 0;
+		rc = one < 0 ? one : rc;
+	}
+	free(all.v);
+	n += data_files_sweep(a->dir, NULL) > 0;
+	return n > 0 ? n : rc;
+}
+
+static void note_encryption(struct audit *a)
+{
+	const struct writing *w = &a->writing;
+
+	if (w->n_plain < 0)
+		log_warning("cannot encrypt the audit trail: %s; will retry", w->encryption_error.text);
+	a->encrypt_after =
+		w->n_plain == 0 ? USEC_INFINITY : clock_boottime() + (w->n_plain < 0 ? ENCRYPT_RETRY : LOOK_EVERY);
+}
+
 static void write_cb(uv_work_t *work)
 {
 	struct audit *a = work->data;
@@ -102,6 +138,8 @@ static void write_cb(uv_work_t *work)
 	a->writing.rc = 0;
 	for (struct own_chain *c = a->chains; c < a->chains + STREAMS && a->writing.rc == 0; c++)
 		a->writing.rc = writer_append(a->dir, &c->writer, &c->writing, &a->writing.error);
+	if (a->writing.encrypts)
+		a->writing.n_plain = encrypt_some(a, &a->writing.encryption_error);
 }
 
 static void note_outcome(struct audit *a)
@@ -124,6 +162,8 @@ static void written_cb(uv_work_t *work, int status)
 	a->writing.is_busy = false;
 	a->writing.not_before = clock_boottime() + (a->writing.rc < 0 ? RETRY_PAUSE : WRITE_PAUSE);
 	note_outcome(a);
+	if (a->writing.encrypts)
+		note_encryption(a);
 	for (struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
 		c->durable = c->writer;
 		c->writing_bytes = c->writing.len;
@@ -150,10 +190,13 @@ static bool has_work(const struct audit *a, enum stream stream)
 
 static void write_step(struct audit *a, usec_t now)
 {
+	const bool encrypts = data_files_are_enabled() && !a->is_closed && now >= a->encrypt_after;
 	struct writing *w = &a->writing;
 
-	if (w->is_busy || now < w->not_before || (!has_work(a, STREAM_ACTIONS) && !has_work(a, STREAM_REFUSALS)))
+	if (w->is_busy || now < w->not_before ||
+	    (!encrypts && !has_work(a, STREAM_ACTIONS) && !has_work(a, STREAM_REFUSALS)))
 		return;
+	w->encrypts = encrypts;
 	for (struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
 		if (c->queue.len > 0)
 			buf_append(&c->writing, c->queue.data, c->queue.len);
@@ -282,6 +325,7 @@ struct audit *audit_free(struct audit *a)
 	for (size_t i = 0; i < FOLLOWERS; i++)
 		buf_free(&a->followers[i].lines);
 	gathers_free(a);
+	uv_rwlock_destroy(&a->copies);
 	free(a);
 	return NULL;
 }

@@ -57,6 +57,9 @@ void audit_count_failed_login(struct audit *a, const char *source);
 
 /* ---- requests (docs/internals/wire.md); each @r is answered once, through config.answer ---- */
 
+extern const struct result audit_list_result, audit_verify_result;
+extern const struct result audit_search_result, audit_check_result, audit_copy_result;
+
 /* For the whole cluster. */
 void audit_list(struct audit *a, struct request *r, const struct msgpack_object *params);
 void audit_verify(struct audit *a, struct request *r);

@@ -3,6 +3,8 @@
  * sender cannot take anything back. */
 #include "features/audit/files.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -60,7 +62,7 @@ static int extend(const char *dir, int fd, struct segment *at, struct message_bi
 		return err_set(e, rc, "read a copy in %s: %s", dir, strerror(-rc));
 	if (lines.n == 0 || offset + lines.n > SEGMENT_BYTES_MAX)
 		return 0;
-	if (ftruncate(fd, (off_t)offset) < 0)
+	if (data_file_truncate(fd, offset) < 0)
 		return err_set(e, -errno, "truncate a copy in %s: %s", dir, strerror(errno));
 	return segment_append(dir, fd, at, lines, e);
 }

@@ -3,6 +3,7 @@
 #include "features/audit/entry.h"
 
 #include "net/net.h"
+#include "proto/result.h"
 
 #include <string.h>
 
@@ -222,19 +223,45 @@ bool entry_text_is(const struct entry *e, enum audit_field field, const char *te
 	return e->text[field].n == strlen(text) && memcmp(e->text[field].p, text, strlen(text)) == 0;
 }
 
+/* ---- as a result ---- */
+
+struct entry_row {
+	const struct entry *entry;
+	const char *text[AUDIT_FIELDS];
+};
+
+#define S struct entry_row
+static const struct result_key entry_keys[] = {
+	{"seq", RESULT_INTEGER, VIA(entry, link.seq), .help = "its number in the node's chain"},
+	{"time", RESULT_TIME, FROM(text[AUDIT_TIME]), COLUMN(1, "TIME", COLUMN_OWN)},
+	{"node", RESULT_STRING, FROM(text[AUDIT_NODE]), COLUMN(2, "NODE")},
+	{"user", RESULT_STRING, FROM(text[AUDIT_USER]), COLUMN(3, "USER")},
+	{"role", RESULT_STRING, FROM(text[AUDIT_ROLE])},
+	{"source", RESULT_STRING, FROM(text[AUDIT_SOURCE]), COLUMN(4, "SOURCE")},
+	{"via", RESULT_STRING, FROM(text[AUDIT_VIA]), COLUMN(5, "VIA")},
+	{"action", RESULT_STRING, FROM(text[AUDIT_ACTION]), COLUMN(6, "ACTION")},
+	{"object", RESULT_STRING, FROM(text[AUDIT_OBJECT]), COLUMN(8, "OBJECT", COLUMN_OWN)},
+	{"detail", RESULT_STRING, FROM(text[AUDIT_DETAIL])},
+	{"outcome", RESULT_STRING, FROM(text[AUDIT_OUTCOME]), COLUMN(7, "OUTCOME")},
+	{"credential", RESULT_STRING, FROM(text[AUDIT_CREDENTIAL_ID])},
+	{"repeats", RESULT_INTEGER, VIA(entry, repeats), .help = "further events that it stands for"},
+	{"prev", RESULT_STRING, VIA(entry, previous.hash), .help = "the hash of the previous entry"},
+	{"hash", RESULT_STRING, VIA(entry, link.hash)},
+	{0},
+};
+#undef S
+const struct result entry_result = {"AuditEntry", entry_keys};
+
 void entry_pack(const struct entry *e, struct pack *p)
 {
-	char text[ENTRY_LINE_BYTES_MAX];
+	char texts[ENTRY_LINE_BYTES_MAX + AUDIT_FIELDS], *at = texts;
+	struct entry_row row = {.entry = e};
 
-	pack_map(p);
-	pack_kv_u64(p, "seq", e->link.seq);
+	CHECK(e->line.n <= ENTRY_LINE_BYTES_MAX);
 	for (enum audit_field field = 0; field < AUDIT_FIELDS; field++) {
-		memcpy(text, e->text[field].p, e->text[field].n);
-		text[e->text[field].n] = '\0';
-		pack_kv_str(p, fields[field].name, text);
+		row.text[field] = at;
+		at = mempcpy(at, e->text[field].p, e->text[field].n);
+		*at++ = '\0';
 	}
-	pack_kv_u64(p, "repeats", e->repeats);
-	pack_kv_str(p, "prev", e->previous.hash);
-	pack_kv_str(p, "hash", e->link.hash);
-	pack_end(p);
+	result_pack(p, &entry_result, &row);
 }

@@ -44,7 +44,8 @@ bool entry_parse(struct message_bin line, struct entry *ret);
 bool entry_hash_matches(const struct entry *e);
 bool entry_link_equals(const struct entry_link *a, const struct entry_link *b);
 bool entry_text_is(const struct entry *e, enum audit_field field, const char *text);
-/* As one map. */
+/* As one map, which entry_result describes. */
+extern const struct result entry_result;
 void entry_pack(const struct entry *e, struct pack *p);
 
 #endif

@@ -3,7 +3,7 @@
  *
  * Each node has one chain per stream, stored in segments: DIR/audit/NUMBER-STREAM-ORDER.jsonl. Only one process ever
  * appends to a segment, so a copy on another node is always a prefix of it, even after the node was restored. The
- * copies have the same names, in the same directory. */
+ * copies have the same names, in the same directory. Segments are data files (base/storage/data_file.h). */
 #ifndef KEDGE_AUDIT_FILES_H
 #define KEDGE_AUDIT_FILES_H
 
@@ -67,6 +67,9 @@ size_t segment_intact(const uint8_t *p, size_t n);
 				    size_t bytes_max, struct buf *ret, struct err *e);
 /* Durably write one batch at s->bytes, and advance that. On failure, the file is cut back. */
 [[nodiscard]] int segment_append(const char *dir, int fd, struct segment *s, struct message_bin batch, struct err *e);
+/* Replace the file by an encrypted one, and leave it to data_files_sweep(). Nothing may append to it meanwhile. Returns
+ * 1, or 0 if it is not plain. */
+[[nodiscard]] int segment_encrypt(const char *dir, const struct segment *s, struct err *e);
 /* Create the directory. -ENOSPC: the remaining space is left to the Raft log and the state. */
 [[nodiscard]] int segments_prepare(const char *dir, struct err *e);
 

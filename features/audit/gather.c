@@ -5,6 +5,8 @@
  * own files with them. A copy has only durable entries, so it cannot be ahead of what the second round reads. */
 #include "features/audit/internal.h"
 
+#include "proto/result.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,6 +24,12 @@ struct respondent {
 	struct buf anchors; /* struct anchor each: what others have of its trail */
 };
 
+struct problem {
+	const char *node;
+	bool is_in_copy;
+	struct check_problem found;
+};
+
 struct gather {
 	struct gather *next;
 	struct audit *audit;
@@ -32,9 +40,9 @@ struct gather {
 	size_t n;
 
 	struct search search;
-	struct buf problems;
-	struct pack problems_pack; /* inside an array */
-	size_t n_problems;
+	size_t n_shown;       /* of its hits */
+	const char *next_key; /* NULL: this is the last page */
+	struct buf problems;  /* struct problem each */
 };
 
 static void gather_free(struct gather *g)
@@ -72,22 +80,15 @@ static void take_check(struct gather *g, struct respondent *m, const struct msgp
 {
 	const struct msgpack_object *problems = unpack_key(result, "problems"),
 				    *anchors = unpack_key(result, "anchors");
-	struct pack *p = &g->problems_pack;
 
 	for (size_t i = 0; i < unpack_count(anchors); i++)
 		take_anchor(g, m, unpack_at(anchors, i));
 	for (size_t i = 0; i < unpack_count(problems); i++) {
-		struct check_problem problem = {0};
+		struct problem p = {.node = m->row.name, .is_in_copy = g->round == ROUND_COPIES};
 
-		(void)unpack_str(unpack_key(unpack_at(problems, i), "file"), problem.file, sizeof problem.file);
-		(void)unpack_str(unpack_key(unpack_at(problems, i), "text"), problem.text, sizeof problem.text);
-		pack_map(p);
-		pack_kv_str(p, "node", m->row.name);
-		pack_kv_str(p, "file", problem.file);
-		pack_kv_bool(p, "copy", g->round == ROUND_COPIES);
-		pack_kv_str(p, "text", problem.text);
-		pack_end(p);
-		g->n_problems++;
+		(void)unpack_str(unpack_key(unpack_at(problems, i), "file"), p.found.file, sizeof p.found.file);
+		(void)unpack_str(unpack_key(unpack_at(problems, i), "text"), p.found.text, sizeof p.found.text);
+		buf_append(&g->problems, &p, sizeof p);
 	}
 	if (g->round == ROUND_OWN) {
 		(void)unpack_u64(unpack_key(result, "entries"), &m->entries);
@@ -160,7 +161,7 @@ static void begin_round(struct gather *g, enum round round, const struct msgpack
 /* ---- results ---- */
 
 /* A node's response also ends at SEARCH_BYTES_MAX, so no node has a further entry that belongs in this page. */
-static void pack_entries(struct gather *g, struct pack *p)
+static void end_page(struct gather *g)
 {
 	struct search *s = &g->search;
 	size_t n = 0, bytes = 0;
@@ -168,60 +169,106 @@ static void pack_entries(struct gather *g, struct pack *p)
 	search_trim(s);
 	for (; n < s->n_hits && bytes < SEARCH_BYTES_MAX; n++)
 		bytes += s->hits[n].line.len + 1;
-	pack_key(p, "entries");
-	pack_array(p);
-	for (size_t i = n; i > 0; i--) {
-		struct entry e;
-
-		CHECK(entry_parse(bytes_of(&s->hits[i - 1].line), &e));
-		entry_pack(&e, p);
-	}
-	pack_end(p);
-	pack_kv_str(p, "next", n == s->limit || bytes >= SEARCH_BYTES_MAX ? s->hits[n - 1].key : NULL);
+	g->n_shown = n;
+	g->next_key = n == s->limit || bytes >= SEARCH_BYTES_MAX ? s->hits[n - 1].key : NULL;
 }
 
-static void pack_verdict(struct gather *g, struct pack *p)
+static void put_entries(const void *row, struct result_out *out)
 {
-	pack_end(&g->problems_pack);
-	pack_kv_bool(p, "intact", g->n_problems == 0);
-	pack_key(p, "problems");
-	pack_raw(p, g->problems.data, g->problems.len);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (const struct respondent *m = g->members; m < g->members + g->n; m++) {
-		if (m->error[0])
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "node", m->row.name);
-		pack_kv_u64(p, "entries", m->entries);
-		pack_kv_u64(p, "anchored", m->anchored);
-		pack_end(p);
+	const struct gather *g = row;
+	struct entry e;
+
+	for (size_t i = g->n_shown; i > 0; i--) {
+		CHECK(entry_parse(bytes_of(&g->search.hits[i - 1].line), &e));
+		entry_pack(&e, result_put_value(out));
 	}
-	pack_end(p);
 }
+
+static void put_members(const struct gather *g, bool has_error, struct result_out *out)
+{
+	for (const struct respondent *m = g->members; m < g->members + g->n; m++)
+		if ((m->error[0] != '\0') == has_error)
+			result_put_row(out, m);
+}
+
+static void put_verified(const void *row, struct result_out *out)
+{
+	put_members(row, false, out);
+}
+
+static void put_unreachable(const void *row, struct result_out *out)
+{
+	put_members(row, true, out);
+}
+
+static void put_intact(const void *row, struct result_out *out)
+{
+	result_put_bool(out, ((const struct gather *)row)->problems.len == 0);
+}
+
+static void put_problems(const void *row, struct result_out *out)
+{
+	const struct gather *g = row;
+
+	for (size_t at = 0; at < g->problems.len; at += sizeof(struct problem))
+		result_put_row(out, g->problems.data + at);
+}
+
+#define S struct respondent
+static const struct result_key unreachable_keys[] = {
+	{"node", RESULT_STRING, FROM(row.name)},
+	{"reason", RESULT_STRING, FROM(error)},
+	{0},
+};
+static const struct result_key verified_keys[] = {
+	{"node", RESULT_STRING, FROM(row.name), COLUMN(1, "NODE")},
+	{"entries", RESULT_INTEGER, FROM(entries), COLUMN(2, "ENTRIES")},
+	{"anchored", RESULT_INTEGER, FROM(anchored), COLUMN(3, "CONFIRMED BY COPIES"),
+	 .help = "the entries that copies on other nodes confirm"},
+	{0},
+};
+#undef S
+static const struct result unreachable_result = {"AuditUnreachable", unreachable_keys};
+static const struct result verified_result = {"AuditNode", verified_keys};
+
+#define S struct problem
+static const struct result_key problem_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"file", RESULT_STRING, FROM(found.file)},
+	{"copy", RESULT_BOOLEAN, FROM(is_in_copy), .help = "the file is a copy of another node's"},
+	{"text", RESULT_STRING, FROM(found.text)},
+	{0},
+};
+#undef S
+static const struct result problem_result = {"AuditProblem", problem_keys};
+
+#define S struct gather
+static const struct result_key list_keys[] = {
+	{"entries", RESULT_OBJECT | AS_LIST, .put = put_entries, .of = &entry_result,
+	 .help = "the newest, oldest first"},
+	{"next", RESULT_STRING | OR_NULL, FROM(next_key), .help = "the `before` of the previous page"},
+	{"unreachable", RESULT_OBJECT | AS_LIST, .put = put_unreachable, .of = &unreachable_result},
+	{0},
+};
+static const struct result_key verify_keys[] = {
+	{"intact", RESULT_BOOLEAN, .put = put_intact},
+	{"problems", RESULT_OBJECT | AS_LIST, .put = put_problems, .of = &problem_result,
+	 .help = "at most 100 for a node's own files, and 100 for its copies"},
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_verified, .of = &verified_result},
+	{"unreachable", RESULT_OBJECT | AS_LIST, .put = put_unreachable, .of = &unreachable_result},
+	{0},
+};
+#undef S
+const struct result audit_list_result = {"AuditTrail", list_keys};
+const struct result audit_verify_result = {"AuditVerification", verify_keys};
 
 static void finish(struct gather *g)
 {
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
 	if (g->round == ROUND_SEARCH)
-		pack_entries(g, &p);
-	else
-		pack_verdict(g, &p);
-	pack_key(&p, "unreachable");
-	pack_array(&p);
-	for (const struct respondent *m = g->members; m < g->members + g->n; m++) {
-		if (!m->error[0])
-			continue;
-		pack_map(&p);
-		pack_kv_str(&p, "node", m->row.name);
-		pack_kv_str(&p, "reason", m->error);
-		pack_end(&p);
-	}
-	pack_end(&p);
-	pack_end(&p);
+		end_page(g);
+	result_encode(g->round == ROUND_SEARCH ? &audit_list_result : &audit_verify_result, g, &result);
 	g->round = ROUND_OVER;
 	g->audit->config.answer(g->request, 0, "", &result);
 	buf_free(&result);
@@ -303,8 +350,6 @@ void audit_verify(struct audit *a, struct request *r)
 
 	if (!g)
 		return;
-	g->problems_pack.out = &g->problems;
-	pack_array(&g->problems_pack);
 	begin_round(g, ROUND_COPIES, NULL);
 }
 

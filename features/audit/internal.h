@@ -32,6 +32,9 @@ struct writing {
 	usec_t began, not_before;
 	int rc;
 	struct err error;
+	bool encrypts; /* it also encrypts some plain segments */
+	int n_plain;   /* and may have left any, or has failed */
+	struct err encryption_error;
 };
 
 /* An event whose repetitions are being counted. */
@@ -88,6 +91,8 @@ struct audit {
 	struct gather *gathers;
 	unsigned n_reads;
 	uint64_t copying;     /* the set of nodes whose copy is being written */
+	uv_rwlock_t copies;   /* shared by the workers that append to copies; exclusive while a segment is encrypted */
+	usec_t encrypt_after; /* USEC_INFINITY: no segment is plain */
 	uint64_t changes;     /* store_changes() when the hosts and targets were read */
 	uint64_t trail_bytes; /* from the audit policy; 0: there is none */
 	usec_t next_look;

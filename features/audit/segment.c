@@ -2,6 +2,8 @@
  * Names, lists, reads, appends to and expires the segments of the audit trail. */
 #include "features/audit/files.h"
 
+#include "base/storage/data_file.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -194,11 +196,17 @@ int segments_prepare(const char *dir, struct err *e)
 int segment_open(const char *dir, const struct segment *s, int flags, struct err *e)
 {
 	char path[SEGMENT_PATH_BYTES_MAX];
-	int fd;
+	int fd, rc;
 
 	path_of(dir, s, path);
 	fd = open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
-	return fd < 0 ? fail(dir, s, "open", -errno, e) : fd;
+	if (fd < 0)
+		return fail(dir, s, "open", -errno, e);
+	if (!(flags & O_CREAT) || data_file_begin(fd, NULL) == 0)
+		return fd;
+	rc = fail(dir, s, "write", -errno, e);
+	(void)close(fd);
+	return rc;
 }
 
 void segment_remove(const char *dir, const struct segment *s)
@@ -223,7 +231,7 @@ size_t segment_intact(const uint8_t *p, size_t n)
 static int read_at(int fd, uint64_t offset, size_t bytes_max, struct buf *ret)
 {
 	while (bytes_max > 0) {
-		ssize_t n = pread(fd, buf_reserve(ret, bytes_max), bytes_max, (off_t)offset);
+		ssize_t n = data_file_read(fd, buf_reserve(ret, bytes_max), bytes_max, offset);
 
 		if (n <= 0)
 			return n < 0 ? -errno : 0;
@@ -267,7 +275,7 @@ int segment_read_end(int fd, struct segment *s, struct buf *ret_line)
 	uint64_t base;
 	int rc;
 
-	if (fstat(fd, &st) < 0)
+	if (data_file_stat(fd, &st) < 0)
 		return -errno;
 	base = (uint64_t)st.st_size > window ? (uint64_t)st.st_size - window : 0;
 	rc = read_at(fd, base, window, &tail);
@@ -332,8 +340,7 @@ int segment_read_from(const char *dir, struct segment *cursor, const struct segm
 
 int segment_append(const char *dir, int fd, struct segment *s, struct message_bin batch, struct err *e)
 {
-	ssize_t n = pwrite(fd, batch.p, batch.n, (off_t)s->bytes);
-	int rc = n < 0 ? -errno : (size_t)n < batch.n ? -ENOSPC : 0;
+	int rc = data_file_write(fd, batch.p, batch.n, s->bytes) < 0 ? -errno : 0;
 
 	CHECK(batch.n <= SEGMENT_BATCH_BYTES);
 	if (rc == 0 && fdatasync(fd) < 0)
@@ -347,6 +354,43 @@ int segment_append(const char *dir, int fd, struct segment *s, struct message_bi
 	if (s->bytes == 0)
 		segment_remove(dir, s);
 	else
-		(void)!ftruncate(fd, (off_t)s->bytes);
+		(void)!data_file_truncate(fd, s->bytes);
 	return fail(dir, s, "write", rc, e);
+}
+
+/* ---- encrypting ---- */
+
+static int replace_by_encrypted(const char *dir, const struct segment *s, int from)
+{
+	char path[SEGMENT_PATH_BYTES_MAX], temporary[SEGMENT_PATH_BYTES_MAX];
+	int to, rc;
+
+	path_of(dir, s, path);
+	(void)snprintf(temporary, sizeof temporary, "%s/encrypting.new", dir);
+	to = open(temporary, O_RDWR | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (to < 0)
+		return -errno;
+	if (data_file_begin(to, NULL) < 0 || data_file_copy(from, to, NULL) < 0 || fsync(to) < 0 ||
+	    data_file_retire(path) < 0 || rename(temporary, path) < 0)
+		rc = -errno;
+	else
+		rc = sync_directory(dir, ".");
+	(void)close(to);
+	(void)unlink(temporary);
+	return rc;
+}
+
+int segment_encrypt(const char *dir, const struct segment *s, struct err *e)
+{
+	int fd = segment_open(dir, s, O_RDONLY, e), rc;
+
+	if (fd < 0)
+		return fd == -ENOENT ? 0 : fd;
+	if (data_file_is_encrypted(fd)) {
+		(void)close(fd);
+		return 0;
+	}
+	rc = replace_by_encrypted(dir, s, fd);
+	(void)close(fd);
+	return rc < 0 ? fail(dir, s, "encrypt", rc, e) : 1;
 }

@@ -3,6 +3,7 @@
  * hangs keeps their threads. */
 #include "features/audit/internal.h"
 #include "agent/service/service.h"
+#include "proto/result.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -122,10 +123,22 @@ int search_from_params(const struct msgpack_object *params, struct search *ret, 
 	return read_time(params, "before", ret->before, e);
 }
 
+static void put_lines(const void *row, struct result_out *out)
+{
+	const struct buf *lines = row;
+
+	result_put_bin(out, lines->len > 0 ? lines->data : (const uint8_t *)"", lines->len);
+}
+
+static const struct result_key search_keys[] = {
+	{"lines", RESULT_BINARY, .put = put_lines, .help = "the node's matching entries, as they are stored"},
+	{0},
+};
+const struct result audit_search_result = {"AuditSearch", search_keys};
+
 static void search_cb(uv_work_t *work)
 {
 	struct task *t = work->data;
-	struct pack p = {.out = &t->result};
 	struct buf lines = {0};
 
 	t->rc = search_files(t->audit->dir, &t->search, &t->error);
@@ -133,10 +146,7 @@ static void search_cb(uv_work_t *work)
 		buf_append(&lines, t->search.hits[i].line.data, t->search.hits[i].line.len);
 		buf_append(&lines, "\n", 1);
 	}
-	pack_map(&p);
-	pack_key(&p, "lines");
-	pack_bin(&p, lines.len > 0 ? lines.data : (const uint8_t *)"", lines.len);
-	pack_end(&p);
+	result_encode(&audit_search_result, &lines, &t->result);
 	buf_free(&lines);
 }
 
@@ -175,30 +185,40 @@ bool anchor_unpack(const struct msgpack_object *o, struct anchor *ret)
 	       unpack_str(unpack_at(o, 3), ret->holder, sizeof ret->holder);
 }
 
-static void pack_check(const struct check_result *found, struct pack *p)
+static void put_anchors(const void *row, struct result_out *out)
 {
-	const struct check_problem *problems = (const void *)found->problems.data;
+	const struct check_result *found = row;
 	const struct anchor *anchors = (const void *)found->anchors.data;
 
-	pack_map(p);
-	pack_kv_u64(p, "entries", found->entries);
-	pack_kv_u64(p, "anchored", found->anchored);
-	pack_key(p, "anchors");
-	pack_array(p);
 	for (size_t i = 0; i < found->anchors.len / sizeof *anchors && i < ANCHORS_MAX; i++)
-		anchor_pack(&anchors[i], p);
-	pack_end(p);
-	pack_key(p, "problems");
-	pack_array(p);
-	for (size_t i = 0; i < found->problems.len / sizeof *problems; i++) {
-		pack_map(p);
-		pack_kv_str(p, "file", problems[i].file);
-		pack_kv_str(p, "text", problems[i].text);
-		pack_end(p);
-	}
-	pack_end(p);
-	pack_end(p);
+		anchor_pack(&anchors[i], result_put_value(out));
 }
+
+static void put_problems(const void *row, struct result_out *out)
+{
+	const struct check_result *found = row;
+
+	for (size_t at = 0; at < found->problems.len; at += sizeof(struct check_problem))
+		result_put_row(out, found->problems.data + at);
+}
+
+#define S struct check_problem
+static const struct result_key problem_keys[] = {
+	{"file", RESULT_STRING, FROM(file)}, {"text", RESULT_STRING, FROM(text)}, {0}};
+#undef S
+static const struct result problem_result = {"AuditCheckProblem", problem_keys};
+
+#define S struct check_result
+static const struct result_key check_keys[] = {
+	{"entries", RESULT_INTEGER, FROM(entries)},
+	{"anchored", RESULT_INTEGER, FROM(anchored)},
+	{"anchors", RESULT_ANY | AS_LIST, .put = put_anchors,
+	 .help = "the ends of the node's copies, if the request has no anchors; each is [file, seq, hash, holder]"},
+	{"problems", RESULT_OBJECT | AS_LIST, .put = put_problems, .of = &problem_result},
+	{0},
+};
+#undef S
+const struct result audit_check_result = {"AuditCheck", check_keys};
 
 static void check_cb(uv_work_t *work)
 {
@@ -211,7 +231,7 @@ static void check_cb(uv_work_t *work)
 			  &found);
 	else
 		check_copies(a->dir, a->config.number, &found);
-	pack_check(&found, &(struct pack){.out = &t->result});
+	result_encode(&audit_check_result, &found, &t->result);
 	check_result_free(&found);
 }
 
@@ -233,16 +253,23 @@ void audit_serve_check(struct audit *a, struct request *r, const struct msgpack_
 
 /* ---- audit.copy ---- */
 
+#define S struct segment
+static const struct result_key copy_keys[] = {
+	{"bytes", RESULT_INTEGER, FROM(bytes), .help = "the length of the receiver's copy of the sender's file"},
+	{0},
+};
+#undef S
+const struct result audit_copy_result = {"AuditCopy", copy_keys};
+
 static void copy_cb(uv_work_t *work)
 {
 	struct task *t = work->data;
-	struct pack p = {.out = &t->result};
 
+	uv_rwlock_rdlock(&t->audit->copies);
 	t->rc = copy_append(t->audit->dir, t->audit->config.number, &t->at, bytes_of(&t->input), t->trail_bytes,
 			    &t->error);
-	pack_map(&p);
-	pack_kv_u64(&p, "bytes", t->at.bytes);
-	pack_end(&p);
+	uv_rwlock_rdunlock(&t->audit->copies);
+	result_encode(&audit_copy_result, &t->at, &t->result);
 }
 
 void audit_serve_copy(struct audit *a, struct request *r, node_id_t from, const struct msgpack_object *params)

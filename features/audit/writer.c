@@ -3,6 +3,8 @@
  * if another program has changed the length of the file; the evidence in the old one stays as it is. */
 #include "features/audit/files.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -66,10 +68,10 @@ static int reopen(const char *dir, const struct writer *w, size_t bytes)
 
 	if (!w->is_open || w->end.bytes + bytes > SEGMENT_BYTES_MAX)
 		return -1;
-	fd = segment_open(dir, &w->end, O_WRONLY, NULL);
+	fd = segment_open(dir, &w->end, O_RDWR, NULL);
 	if (fd < 0)
 		return -1;
-	if (fstat(fd, &st) == 0 && (uint64_t)st.st_size == w->end.bytes)
+	if (data_file_stat(fd, &st) == 0 && (uint64_t)st.st_size == w->end.bytes)
 		return fd;
 	(void)close(fd);
 	return -1;
@@ -94,7 +96,7 @@ static int write_batch(const char *dir, struct writer *w, const struct buf *batc
 	if (is_new) {
 		s.order = next_order(s.order);
 		s.bytes = 0;
-		fd = segment_open(dir, &s, O_WRONLY | O_CREAT | O_EXCL, e);
+		fd = segment_open(dir, &s, O_RDWR | O_CREAT | O_EXCL, e);
 	}
 	if (fd < 0)
 		return fd;

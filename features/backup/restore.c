@@ -14,7 +14,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define COPY_BYTES (64u << 10)
 #define SERVE_WAIT (60 * USEC_PER_SEC)
 
 /* The job's progress and the cluster's capabilities, as the store has them at the start of an attempt. */
@@ -56,11 +55,9 @@ static int copy_file(struct task *t, int fd, const char *digest)
 {
 	struct image_writer *writer = NULL;
 	int rc = image_writer_open(images_space(t->backups->config.core->images), &writer, &t->error);
-	uint8_t chunk[COPY_BYTES];
-	ssize_t n;
 
-	while (rc == 0 && (n = pread(fd, chunk, sizeof chunk, (off_t)image_writer_bytes(writer))) > 0)
-		rc = image_writer_add(writer, chunk, (size_t)n, &t->error);
+	if (rc == 0)
+		rc = image_writer_copy(writer, fd, &t->control.cancel, &t->error);
 	if (rc == 0)
 		rc = image_writer_finish(writer, digest, &t->error);
 	if (rc == 0)

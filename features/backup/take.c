@@ -3,6 +3,7 @@
  * marks the VM's disks, which fixes their content at one instant. It then passes a read-only view of each disk, and the
  * VM's definition, to kedge-backup. For a built-in snapshot, reflink copies (shadows) can replace the views. */
 #include "features/snapshots/builtin.h"
+#include "base/storage/data_file.h"
 #include "features/second_site/deltas.h"
 #include "features/backup/keep.h"
 #include "features/backup/freezing.h"
@@ -326,10 +327,25 @@ static int open_intact(struct task *t, const char *digest)
 	return image_verify(folder, digest, &t->control.cancel) < 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
 }
 
+/* Closes @fd, and returns a plain copy of it, or -1. */
+static int decrypt_to_memory(int fd)
+{
+	int copy = memfd_create("boot", MFD_CLOEXEC);
+
+	if (copy >= 0 && data_file_copy(fd, copy, NULL) < 0) {
+		(void)close(copy);
+		copy = -1;
+	}
+	(void)close(fd);
+	return copy;
+}
+
 static int send_boot_file(struct operation *op, const char *name, const char *digest)
 {
 	int fd = digest[0] ? open_intact(op->task, digest) : -1;
 
+	if (fd >= 0 && data_file_is_encrypted(fd)) /* it has just arrived */
+		fd = decrypt_to_memory(fd);
 	if (fd >= 0)
 		return send_file(op, name, fd);
 	return digest[0] ? err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the VM's %s", name) : 0;
@@ -339,8 +355,10 @@ static int send_boot_file(struct operation *op, const char *name, const char *di
  * memory. */
 static int send_image(struct operation *op, const char *digest)
 {
-	int fd = open_intact(op->task, digest), rc;
+	int file = open_intact(op->task, digest), fd = file < 0 ? -1 : data_file_share(file, false), rc;
 
+	if (file >= 0)
+		(void)close(file);
 	if (fd < 0)
 		return err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the image");
 	rc = operation_send(op, &repository_disk_type, &(struct repository_disk){.name = DISK_IMAGE}, fd);

@@ -8,6 +8,7 @@
 
 #include "agent/service/service.h"
 #include "base/backoff.h"
+#include "base/storage/data_file.h"
 #include "base/storage/storage.h"
 #include "features/encryption/wrap.h"
 #include "store/store.h"
@@ -26,6 +27,8 @@
 #define RETRY_MAX      (300 * USEC_PER_SEC)
 #define REJECTIONS_MAX 2 /* by other nodes, of the same credential */
 
+constexpr usec_t SURVEY_EVERY = 300 * USEC_PER_SEC; /* of the plain files; more often while some are left */
+
 struct encryption {
 	struct encryption_config config;
 	uint8_t key[STORAGE_KEY_BYTES];
@@ -41,6 +44,14 @@ struct encryption {
 	uint64_t changes; /* store_changes() when the store was last read */
 	usec_t next_tick, next_round, next_report, retry, defer_until;
 	_Atomic bool is_closed;
+	struct readable readable;
+	struct survey {
+		uv_work_t work;
+		usec_t due; /* USEC_INFINITY: it is running */
+		usec_t delay;
+		struct readable found;
+		struct buf digests;
+	} survey;
 };
 
 /* While it runs, the loop touches neither the key nor the file. */
@@ -203,6 +214,37 @@ static void commit_done_cb(uv_work_t *work, int status)
 	free_task(t);
 }
 
+/* ---- what stays readable ---- */
+
+static void survey_cb(uv_work_t *work)
+{
+	struct encryption *enc = work->data;
+
+	readable_find(enc->config.dir, &enc->survey.found, &enc->survey.digests);
+}
+
+static void survey_done_cb(uv_work_t *work, int)
+{
+	struct encryption *enc = work->data;
+	struct survey *s = &enc->survey;
+
+	if (!enc->is_closed)
+		readable_add_images(enc->config.store, &s->digests, &s->found);
+	buf_free(&s->digests);
+	enc->readable = s->found;
+	s->due = clock_boottime() + (s->found.images || s->found.audit_files ? s->delay : SURVEY_EVERY);
+	s->delay = s->delay < SURVEY_EVERY / 10 ? s->delay + s->delay / 4 : s->delay;
+}
+
+static void survey(struct encryption *enc, usec_t now)
+{
+	if (now < enc->survey.due || enc->is_closed || !data_files_are_enabled())
+		return;
+	enc->survey.due = USEC_INFINITY;
+	enc->survey.work.data = enc;
+	CHECK(service_queue_work(enc->config.loop, &enc->survey.work, survey_cb, survey_done_cb) == 0);
+}
+
 /* ---- decisions ---- */
 
 static void start_task(struct encryption *enc, struct task *t, uv_work_cb work, uv_after_work_cb done)
@@ -344,6 +386,8 @@ static void follow_store(struct encryption *enc, usec_t now)
 		enc->retry = RETRY_MIN;
 		enc->next_round = now;
 		enc->defer_until = now + DEFER_MAX;
+		enc->survey.delay = RETRY_MIN;
+		enc->survey.due = enc->survey.due == USEC_INFINITY ? USEC_INFINITY : now;
 	}
 	memcpy(enc->wanted, plan->digest, sizeof enc->wanted);
 	enc->must_activate = !store_encryption_is_active(store) && encryption_is_complete(store, 0);
@@ -360,6 +404,7 @@ static void report(struct encryption *enc, usec_t now)
 	struct encryption_report next = enc->report;
 	struct buf encoded = {0};
 
+	next.readable = enc->readable.is_known ? enc->readable : enc->logged.readable;
 	if (!encryption_report_differs(&next, &enc->logged) && !enc->must_activate) {
 		if (!is_ready(enc) || enc->is_working)
 			return;
@@ -391,6 +436,7 @@ void encryption_step(struct encryption *enc)
 		follow_store(enc, now);
 	if (!enc->wanted[0] || enc->is_reporting || enc->is_committing)
 		return;
+	survey(enc, now);
 	if (enc->has_turn && is_ready(enc) && !enc->is_working) {
 		enc->is_committing = true;
 		start_task(enc, xcalloc(1, sizeof(struct task)), commit_cb, commit_done_cb);

@@ -2,6 +2,7 @@
  * The format of the nodes' reports, and reading them from the store. */
 #include "features/encryption/report.h"
 
+#include "base/overwrite.h"
 #include "store/store.h"
 
 #include <string.h>
@@ -28,6 +29,13 @@ static const struct message_type retained_type = {3, "retained_provider", sizeof
 						  retained_fields};
 #undef T
 
+#define T struct readable
+static const struct message_field readable_fields[] = {F(BOOL, is_known), F(U32, images), F(U32, audit_files),
+						       F(STR, swap), F(U32, reach)};
+static const struct message_type readable_type = {4, "readable", sizeof(T), ARRAY_LEN(readable_fields),
+						  readable_fields};
+#undef T
+
 void encryption_report_encode(const struct encryption_report *report, struct buf *ret)
 {
 	message_encode(&head_type, report, ret);
@@ -35,13 +43,20 @@ void encryption_report_encode(const struct encryption_report *report, struct buf
 		message_encode(&provider_type, &report->providers[i], ret);
 	for (size_t i = 0; i < report->n_retained; i++)
 		message_encode(&retained_type, &report->retained[i], ret);
+	if (report->readable.is_known)
+		message_encode(&readable_type, &report->readable, ret);
 }
 
 static bool decode_item(const uint8_t *p, size_t n, struct encryption_report *report, size_t *ret_used)
 {
 	struct retained_provider retained;
 	struct provider_report provider;
+	struct readable readable;
 
+	if (message_decode(&readable_type, p, n, &readable, ret_used) >= 0) {
+		report->readable = readable;
+		return readable.reach < OVERWRITE_REACHES;
+	}
 	if (message_decode(&provider_type, p, n, &provider, ret_used) >= 0) {
 		if (report->n_providers == ARRAY_LEN(report->providers) || provider.state >= PROVIDER_STATES)
 			return false;

@@ -3,6 +3,7 @@
 #ifndef KEDGE_ENCRYPTION_REPORT_H
 #define KEDGE_ENCRYPTION_REPORT_H
 
+#include "features/encryption/readable.h"
 #include "features/encryption/unlock_file.h"
 
 #define ENCRYPTION_PROVIDERS_MAX (ENCRYPTION_GROUPS_MAX * ENCRYPTION_CHOICES_MAX)
@@ -50,6 +51,7 @@ struct encryption_report {
 	struct provider_report providers[ENCRYPTION_PROVIDERS_MAX];
 	size_t n_retained;
 	struct retained_provider retained[ENCRYPTION_PROVIDERS_MAX];
+	struct readable readable; /* FEATURE_ENCRYPTED_FILES */
 };
 
 /* [any] */

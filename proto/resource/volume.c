@@ -17,7 +17,7 @@
 	 NAME(pool), .preset = POOL_DEFAULT, .is_computed = true, .example = "hdd"}, \
 	{"image", "image to initialize the volume from at creation", NAME(image), .refers_to = "image", \
 	 .counts = COUNTS_NEVER, .example = "debian-12"}, \
-	{"encrypted", "encrypt the data (requires an encryption-policy); the default with its new-volumes: encrypted, and for " \
+	{"encrypted", "encrypt the data (requires an encryption-policy); the default unless that has new-volumes: plain, and for " \
 	 "disks added to an encrypted VM", \
 	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .example = "true"}, \
 	{"protect", "refuse to delete the volume; if omitted, an existing volume keeps its setting", BOOL(protect), \

@@ -2,6 +2,8 @@
  * Reading images and files. */
 #include "store/internal.h"
 
+#include "store/volumes/guest_files.h"
+
 #include <string.h>
 
 #define COLUMNS "SELECT name, digest, bytes, size, format, copies, created FROM images "
@@ -73,6 +75,17 @@ size_t store_files(struct store *s, struct store_file *ret, size_t max)
 			  " WHERE digest <> '' GROUP BY digest ORDER BY digest",
 			  ""),
 		ret, max);
+}
+
+bool store_is_guest_file(struct store *s, const char *digest)
+{
+	static const char query[] =
+		"SELECT EXISTS (SELECT 1 FROM vm_files WHERE ?1 IN (kernel_digest, initrd_digest))"
+		" OR EXISTS (SELECT 1 FROM images JOIN refs ON to_kind = 'image' AND to_name = images.name"
+		" WHERE kind = 'vm' AND digest = ?1)"
+		" OR EXISTS (SELECT 1 FROM refs WHERE to_kind = 'file' AND to_name = substr(?1, 1, 63))";
+
+	return sql_number(&s->q, sql_query(&s->q, query, "s", digest)) > 0;
 }
 
 uint64_t store_holders(struct store *s, const char *digest)

@@ -119,7 +119,8 @@ static int check_use(struct store *s, const struct store_volume *v, struct err *
 	case VOLUME_IS_AWAITING_ERASURE:
 		return err_set(e, PROTO_E_CONFLICT, "volume '%s' is going to be erased (kedge vm deleted)", v->name);
 	case VOLUME_IS_EXPORTED:
-		return err_set(e, PROTO_E_CONFLICT, "volume '%s' is exported; unexport it first", v->name);
+		return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "volume '%s' is exported", v->name),
+				   "volume.unexport", v->name, "; unexport it first");
 	case VOLUME_IS_DETACHING:
 	case VOLUME_IS_REMOVED_DISK:
 	case VOLUME_IS_ATTACHED:

@@ -11,6 +11,7 @@ import key_servers
 import storage_key
 
 DEADLINE_S = 120
+PUBLIC_KEY = "09" + "00" * 31 + "5fed16c8"  # of a recovery key that is lost
 
 
 class Encryption:

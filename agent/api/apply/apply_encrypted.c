@@ -12,19 +12,23 @@ const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret)
 	return ret->has_encrypted && !unpack_bool(value, &ret->encrypted) ? "encrypted must be true or false" : NULL;
 }
 
-bool encrypted_is_site_default(struct store *store)
+bool encrypted_is_policy_default(struct store *store)
 {
 	char value[NAME_BYTES_MAX] = "";
 	struct unpack u = {0};
 	struct buf spec = {0};
 
-	if (store_encryption_is_active(store) &&
-	    store_resource_part(store, "encryption-policy", STORE_ENCRYPTION_NAME, RESOURCE_SPEC, &spec) &&
+	if (store_resource_part(store, "encryption-policy", STORE_ENCRYPTION_NAME, RESOURCE_SPEC, &spec) &&
 	    unpack_open(&u, spec.data, spec.len) == 0)
 		(void)unpack_str(unpack_key(u.root, "new-volumes"), value, sizeof value);
 	unpack_free(&u);
 	buf_free(&spec);
-	return strcmp(value, "encrypted") == 0;
+	return value[0] ? strcmp(value, "encrypted") == 0 : store_level(store) >= FEATURE_ENCRYPTED_FILES;
+}
+
+bool encrypted_is_site_default(struct store *store)
+{
+	return store_encryption_is_active(store) && encrypted_is_policy_default(store);
 }
 
 bool encrypted_by_default(struct api *api, const char *name)

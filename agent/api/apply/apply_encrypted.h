@@ -8,7 +8,9 @@
 /* Read the field into @ret. Returns what is wrong with it, or NULL. */
 const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret);
 
-/* Whether encryption is active, and its policy has `new-volumes: encrypted`. */
+/* Whether new volumes are encrypted once encryption is active: unless the policy has `new-volumes: plain`. */
+bool encrypted_is_policy_default(struct store *store);
+/* Whether that is so, and encryption is active. */
 bool encrypted_is_site_default(struct store *store);
 
 /* Whether a disk that is added to the VM @name without the field is encrypted. */

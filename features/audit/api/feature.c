@@ -10,13 +10,17 @@ static const struct kind_ops *const kinds[] = {&audit_target_ops, &audit_policy_
 /* clang-format off */
 static const struct method methods[] = {
 	{"audit.list", METHOD_LOCAL, VERB_READ, "audit", params_audit_list, .is_strict = true,
-	 .local = method_audit_list,
+	 .local = method_audit_list, .result = &audit_list_result,
 	 .after = "node.add", .route = "GET /v1/audit", .summary = "Read the audit trail"},
 	{"audit.verify", METHOD_LOCAL, VERB_READ, "audit", .is_strict = true, .local = method_audit_verify,
+	 .result = &audit_verify_result,
 	 .route = "GET /v1/audit/verify", .summary = "Verify the audit trail"},
-	{"audit.search", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_search},
-	{"audit.check", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_check},
-	{"audit.copy", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_copy},
+	{"audit.search", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_search,
+	 .result = &audit_search_result},
+	{"audit.check", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_check,
+	 .result = &audit_check_result},
+	{"audit.copy", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_copy,
+	 .result = &audit_copy_result},
 	{0},
 };
 /* clang-format on */

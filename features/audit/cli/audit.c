@@ -3,6 +3,7 @@
 #include "cli/feature.h"
 
 #include "cli/arguments/size.h"
+#include "cli/output/result_table.h"
 #include "cli/output/times.h"
 
 #include <stdio.h>
@@ -58,17 +59,17 @@ static size_t warn_of_unreachable(const struct msgpack_object *result)
 	return unpack_count(nodes);
 }
 
-static void add_row(struct table *t, const struct msgpack_object *entry)
+static void add_cell(struct table *t, const char *key, const struct msgpack_object *entry)
 {
-	static const char *const keys[] = {"node", "user", "source", "via", "action", "outcome"};
 	char text[TEXT_BYTES], detail[TEXT_BYTES], cell[CELL_BYTES];
 	unsigned long long repeats = number_of(entry, "repeats");
 	struct buf rest = {0};
 
-	(void)snprintf(cell, sizeof cell, "%.19sZ", text_of(entry, "time", text, sizeof text));
-	table_cell(t, "%s", time_localize(cell, sizeof cell));
-	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
-		table_cell(t, "%s", *text_of(entry, keys[i], text, sizeof text) ? text : "-");
+	if (strcmp(key, "time") == 0) {
+		(void)snprintf(cell, sizeof cell, "%.19sZ", text_of(entry, key, text, sizeof text));
+		table_cell(t, "%s", time_localize(cell, sizeof cell));
+		return;
+	}
 	if (repeats > 0)
 		buf_printf(&rest, "(%llu more) ", repeats);
 	(void)text_of(entry, "object", text, sizeof text);
@@ -91,11 +92,9 @@ static int check_node(const struct args *args, struct err *e)
 
 static int command_audit_ls(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"TIME", "NODE", "USER", "SOURCE", "VIA", "ACTION", "OUTCOME", "OBJECT"};
 	struct rpc_answer answer = {0};
 	int rc = ask_entries(args, &answer, e);
 	const struct msgpack_object *entries = unpack_key(answer.result, "entries");
-	struct table t;
 
 	if (rc == 0 && args->node && unpack_count(entries) == 0)
 		rc = check_node(args, e);
@@ -106,10 +105,8 @@ static int command_audit_ls(const struct args *args, struct err *e)
 		if (option_value(args, "--outcome"))
 			warn_of_unknown_outcome(option_value(args, "--outcome"));
 	} else if (rc == 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; i < unpack_count(entries); i++)
-			add_row(&t, unpack_at(entries, i));
-		table_print(&t, "");
+		(void)result_view_print(&(struct result_view){"entries", "AuditEntry", .add_own_cell = add_cell},
+					answer.result);
 	}
 	(void)warn_of_unreachable(answer.result);
 	rpc_free(&answer);
@@ -118,18 +115,10 @@ static int command_audit_ls(const struct args *args, struct err *e)
 
 static void print_verdict(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"NODE", "ENTRIES", "CONFIRMED BY COPIES"};
-	const struct msgpack_object *nodes = unpack_key(result, "nodes"), *problems = unpack_key(result, "problems");
+	const struct msgpack_object *problems = unpack_key(result, "problems");
 	char name[NAME_BYTES_MAX], file[NAME_BYTES_MAX], text[TEXT_BYTES];
-	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(nodes); i++) {
-		table_cell(&t, "%s", text_of(unpack_at(nodes, i), "node", name, sizeof name));
-		table_cell(&t, "%llu", (unsigned long long)number_of(unpack_at(nodes, i), "entries"));
-		table_cell(&t, "%llu", (unsigned long long)number_of(unpack_at(nodes, i), "anchored"));
-	}
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){.key = "nodes", .result = "AuditNode"}, result);
 	for (size_t i = 0; i < unpack_count(problems); i++) {
 		const struct msgpack_object *problem = unpack_at(problems, i);
 

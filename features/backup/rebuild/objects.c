@@ -2,6 +2,8 @@
  * Restores one object from the backup of a configuration, after the objects that it depends on. */
 #include "features/backup/rebuild/rebuild.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -173,16 +175,19 @@ static int download(struct task *t, int fd)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_RESTORE, .shows_progress = true};
 	struct opened_point point;
-	int rc = point_open(t, &point);
+	int rc = point_open(t, &point), shared = -1;
 
 	memcpy(op.request.point, t->spec.point, sizeof op.request.point);
-	if (rc == 0 && ftruncate(fd, (off_t)point.show.disks[0].bytes) < 0)
+	if (rc == 0 && (data_file_begin(fd, NULL) < 0 || data_file_truncate(fd, point.show.disks[0].bytes) < 0 ||
+			(shared = data_file_share(fd, true)) < 0))
 		rc = err_set(&t->error, -EINVAL, "create a temporary file: %s", strerror(errno));
 	point_close(&point);
 	if (rc == 0)
 		rc = operation_open(&op);
 	if (rc == 0)
-		rc = operation_send(&op, &repository_disk_type, &(struct repository_disk){.name = DISK_IMAGE}, fd);
+		rc = operation_send(&op, &repository_disk_type, &(struct repository_disk){.name = DISK_IMAGE}, shared);
+	if (shared >= 0)
+		(void)close(shared);
 	if (rc == 0)
 		rc = operation_send(&op, &repository_start_type, &(struct repository_point){0}, -1);
 	if (rc == 0)

@@ -10,6 +10,8 @@
 
 #include <sys/types.h>
 
+struct data_grant;
+
 struct job_attempt;
 struct job_process;
 
@@ -52,7 +54,8 @@ int method_image_convert(struct api *api, const struct msgpack_object *params, s
 [[nodiscard]] int uploads_add_job(struct api *api, const char *kind, const char *project, struct build_spec *spec,
 				  struct change *c, struct err *e);
 /* [worker] Copy the uploaded file into the job's @directory, for the user @owner, and give up the original. */
-[[nodiscard]] int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t owner, struct err *e);
+[[nodiscard]] int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t owner,
+			       const struct data_grant *grant, struct err *e);
 
 /* pulls.c: the finished pull of @container for the VM or set @vm. This sets its digest. PROTO_E_NOT_YET: the pull is
  * active. A dry run succeeds without a pull: @ret stays zero, and an unknown digest gets a placeholder. */

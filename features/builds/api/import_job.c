@@ -193,7 +193,7 @@ static int await_replicas(struct import_job *j, struct err *e)
 	return rc;
 }
 
-/* This node cannot be the primary. Images reach any node, but are not encrypted. */
+/* This node cannot be the primary. Images reach any node, but are plain during an upgrade. */
 static int divert(struct import_job *j, const struct msgpack_object *result, struct err *e)
 {
 	bool is_encrypted = false;

@@ -6,6 +6,7 @@
 #include "agent/api/requests/scope.h"
 #include "agent/image/declaration.h"
 #include "agent/job/attempt.h"
+#include "base/storage/data_file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -17,7 +18,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define CHUNK_BYTES    (256u << 10)
 #define PLAN_BYTES_MAX (32u << 10)
 
 void builds_add_job(const char *kind, const char *summary, const char *project, struct build_spec *spec,
@@ -81,15 +81,12 @@ static size_t read_own(int directory, const char *name, void *ret, size_t size)
 
 static int add_output(struct job_attempt *a, int fd, const char *image, const struct build_spec *spec, struct err *e)
 {
-	uint8_t *chunk = xcalloc(1, CHUNK_BYTES);
 	struct command_image_declaration declaration = {0}; /* the leader fills in the digest */
 	struct image_writer *writer = NULL;
 	int rc = image_writer_open(images_space(a->config->core->images), &writer, e);
-	ssize_t n;
 
-	while (rc == 0 && (n = read(fd, chunk, CHUNK_BYTES)) != 0)
-		rc = n < 0 || a->control.cancel ? err_set(e, -EIO, "cannot read the result of the build")
-						: image_writer_add(writer, chunk, (size_t)n, e);
+	if (rc == 0)
+		rc = image_writer_copy(writer, fd, &a->control.cancel, e);
 	if (rc == 0)
 		rc = image_writer_finish(writer, NULL, e);
 	if (rc == 0)
@@ -97,7 +94,6 @@ static int add_output(struct job_attempt *a, int fd, const char *image, const st
 	if (rc == 0 && spec->records_declaration && declaration_read(fd, &declaration))
 		message_encode(&command_image_declaration_type, &declaration, &a->effect);
 	(void)image_writer_free(writer);
-	free(chunk);
 	return rc;
 }
 
@@ -144,17 +140,36 @@ static void add_plan(struct job_attempt *a, int directory)
 	buf_free(&plan);
 }
 
+/* On an encrypted node, the worker of an import or a conversion gets a grant for its files, after the spec. */
+static int run_worker(struct job_attempt *a, int directory, const struct build_spec *spec, bool *ret_is_complete,
+		      struct err *e)
+{
+	struct job_process p = {.request.settings = *a->config->settings, .input = directory, .control = &a->control};
+	const bool is_import = strcmp(a->job.kind, JOB_IMPORT) == 0;
+	struct data_grant grant = {};
+	struct buf request = {};
+	int rc = 0;
+
+	buf_append(&request, a->spec.data, a->spec.len);
+	if (data_files_are_enabled() && (is_import || strcmp(a->job.kind, JOB_CONVERT) == 0)) {
+		data_grant_new(&grant);
+		buf_append(&request, &grant, sizeof grant);
+	}
+	p.request.spec = (struct message_bin){request.data, request.len};
+	memcpy(p.request.kind, a->job.kind, sizeof p.request.kind);
+	if (!spec->url[0])
+		rc = uploads_take(a, spec->digest, directory, worker_uid(), &grant, e);
+	if (rc == 0)
+		rc = is_import ? import_job_run(a, &p, ret_is_complete, e) : job_run_worker(&p, e);
+	buf_free(&request);
+	return rc;
+}
+
 static int build(struct job_attempt *a, int directory, const struct build_spec *spec, struct err *e)
 {
-	struct job_process p = {.request = {.spec = {a->spec.data, a->spec.len}, .settings = *a->config->settings},
-				.input = directory,
-				.control = &a->control};
 	bool is_import = strcmp(a->job.kind, JOB_IMPORT) == 0, is_complete = false;
-	int rc = spec->url[0] ? 0 : uploads_take(a, spec->digest, directory, worker_uid(), e);
+	int rc = run_worker(a, directory, spec, &is_complete, e);
 
-	memcpy(p.request.kind, a->job.kind, sizeof p.request.kind);
-	if (rc == 0)
-		rc = is_import ? import_job_run(a, &p, &is_complete, e) : job_run_worker(&p, e);
 	if (rc < 0 || is_complete)
 		return rc;
 	(void)read_own(directory, BUILD_RESULT, a->result, sizeof a->result - 1);

@@ -10,6 +10,7 @@
 #include "agent/job/attempt.h"
 #include "agent/job/call.h"
 #include "agent/service/service.h"
+#include "base/storage/data_file.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -19,7 +20,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define COPY_BYTES  (16u << 20)
 #define SPARE_BYTES (1ULL << 30) /* as the worker demands */
 #define GONE        "the uploaded file is not on a reachable node, or has expired; upload it again"
 
@@ -119,20 +119,19 @@ static int copy(struct job_attempt *a, int from, int to, struct err *e)
 {
 	struct statvfs space;
 	struct stat st;
-	ssize_t n;
 
 	if (fstat(from, &st) == 0 && fstatvfs(to, &space) == 0 &&
 	    (uint64_t)space.f_bavail * space.f_frsize < (uint64_t)st.st_size + SPARE_BYTES)
 		return err_set(e, -ENOSPC,
 			       "the node lacks the space to convert the file; free some, or use another node");
-	while ((n = copy_file_range(from, NULL, to, NULL, COPY_BYTES, 0)) != 0)
-		if (n < 0 || a->control.cancel)
-			return err_set(e, -EIO, "copy the uploaded file: %s", strerror(n < 0 ? errno : ECANCELED));
+	if (data_file_copy(from, to, &a->control.cancel) < 0)
+		return err_set(e, -EIO, "copy the uploaded file: %s", strerror(errno));
 	return 0;
 }
 
 /* A copy, because the worker may change what it owns, and the same content may also be an image. */
-int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t owner, struct err *e)
+int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t owner, const struct data_grant *grant,
+		 struct err *e)
 {
 	char path[IMAGE_PATH_MAX];
 	int from, to, rc;
@@ -144,8 +143,8 @@ int uploads_take(struct job_attempt *a, const char *digest, int directory, uid_t
 	if (from < 0)
 		return err_set(e, -EINVAL, GONE);
 	rc = job_on_loop(a->gate, expire_cb, &(struct expiry){a->config->core, digest}, e);
-	to = openat(directory, BUILD_UPLOAD, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	if (to < 0 || fchown(to, owner, (gid_t)-1) < 0)
+	to = openat(directory, BUILD_UPLOAD, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	if (to < 0 || fchown(to, owner, (gid_t)-1) < 0 || data_file_begin(to, grant) < 0)
 		rc = err_set(e, -EIO, "copy the uploaded file: %s", strerror(errno));
 	if (rc == 0)
 		rc = copy(a, from, to, e);

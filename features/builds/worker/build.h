@@ -13,7 +13,7 @@
 
 /* A file that is hashed while it is written. */
 struct output {
-	FILE *file;
+	int fd; /* a data file */
 	struct crypto_hash hash;
 	uint64_t bytes, bytes_max;                /* 0: no limit */
 	char digest[2 * CRYPTO_SHA512_BYTES + 1]; /* after output_close() */

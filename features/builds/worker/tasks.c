@@ -2,6 +2,8 @@
  * Registers the builds with kedge-worker, and downloads the images of the catalog. */
 #include "features/builds/worker/build.h"
 
+#include "base/storage/data_file.h"
+
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -68,11 +70,14 @@ static int enter_directory(struct err *e)
 static int run(const struct worker *w, struct err *e)
 {
 	struct build_spec spec;
+	size_t used;
 
-	if (message_decode(&build_spec_type, w->request.spec.p, w->request.spec.n, &spec, NULL) < 0)
+	if (message_decode(&build_spec_type, w->request.spec.p, w->request.spec.n, &spec, &used) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
 	if (enter_directory(e) < 0)
 		return -EIO;
+	if (w->request.spec.n - used == sizeof(struct data_grant))
+		data_grant_use((const struct data_grant *)(w->request.spec.p + used));
 	if (strcmp(w->request.kind, JOB_CATALOG) == 0)
 		return catalog_run(w, &spec, e);
 	if (strcmp(w->request.kind, JOB_CONVERT) == 0)

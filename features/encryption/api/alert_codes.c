@@ -34,6 +34,12 @@ const struct alert_type encryption_alerts[] = {
 			 "are readable on a stolen node. It is not raised if the policy has `new-volumes: plain`.",
 		.remedy = "see `kedge encryption status`, and run `kedge vm encrypt` for each VM",
 	},
+	[ALERT_FILES_UNENCRYPTED] = {
+		.code = "files-unencrypted", .severity = ALERT_WARNING,
+		.cause = "An encrypted node still has [plain images or audit files](../guides/encrypted-volumes.md#images-and-uploads). "
+			 "It encrypts them in the background, which needs free space for a copy of the largest.",
+		.remedy = "wait, or free disk space on NAME; its log has the reason for a failure",
+	},
 	{0},
 };
 /* clang-format on */

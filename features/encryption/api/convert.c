@@ -10,7 +10,9 @@
 #include "agent/api/objects/jobs.h"
 #include "agent/api/requests/scope.h"
 #include "base/derive.h"
+#include "base/overwrite.h"
 #include "features/encryption/api/encryption.h"
+#include "features/encryption/api/feature.h"
 #include "store/volumes/successor.h"
 
 #include <stdio.h>
@@ -123,7 +125,7 @@ static int add_conversion(struct api *api, const struct store_volume *v, const c
 	add_job(api, v, id, c);
 	change_add(c, &command_successor_begin_type, &begin);
 	effect_add(c->effects, EFFECT_REPLACE, "volume", v->name,
-		   "is replaced by an encrypted copy, and erased once that is verified and in sync");
+		   "is replaced by an encrypted copy, and overwritten once that is verified and in sync");
 	return 0;
 }
 
@@ -135,16 +137,82 @@ static void derive_job_id(const struct msgpack_object *params, size_t i, char re
 	(void)snprintf(ret, NAME_BYTES_MAX, "%.8s%02x", base, (unsigned)i);
 }
 
-static void pack_job(const char *id, const char *volume, struct pack *p)
+/* ---- the result ---- */
+
+struct job_row {
+	char id[NAME_BYTES_MAX], volume[NAME_BYTES_MAX];
+	const char *overwrite;
+};
+
+#define S struct job_row
+static const struct result_key job_keys[] = {
+	{"id", RESULT_STRING, FROM(id)},
+	{"volume", RESULT_STRING, FROM(volume)},
+	{"overwrite", RESULT_STRING | OR_ABSENT, FROM(overwrite), .values = "in-place|flash|copy-on-write|unknown",
+	 .help = "what overwriting the plain replicas achieves, on the least favorable disk"},
+	{0},
+};
+#undef S
+static const struct result job_result = {"EncryptionJob", job_keys};
+
+struct jobs_row {
+	struct buf jobs; /* struct job_row each */
+	const char *plain_snapshots;
+};
+
+static void put_jobs(const void *row, struct result_out *out)
 {
-	pack_map(p);
-	pack_kv_str(p, "id", id);
-	pack_kv_str(p, "volume", volume);
-	pack_end(p);
+	const struct buf *jobs = &((const struct jobs_row *)row)->jobs;
+
+	for (size_t at = 0; at < jobs->len; at += sizeof(struct job_row))
+		result_put_row(out, jobs->data + at);
 }
 
+#define S struct jobs_row
+static const struct result_key jobs_keys[] = {
+	{"jobs", RESULT_OBJECT | AS_LIST, .put = put_jobs, .of = &job_result, .help = "one for each plain volume"},
+	{"unencrypted_snapshots", RESULT_STRING | OR_NULL, FROM(plain_snapshots),
+	 .help = "the VM, if it has such snapshots"},
+	{0},
+};
+#undef S
+const struct result encryption_jobs_result = {"EncryptionJobs", jobs_keys};
+
+/* Nodes report only the disk of their default pool. */
+static const char *find_reach(struct api *api, const char *volume)
+{
+	static const char *const names[OVERWRITE_REACHES] = {"unknown", "in-place", "flash", "copy-on-write"};
+	enum overwrite_reach worst = OVERWRITE_UNKNOWN;
+	struct encryption_report report;
+	struct store_volume v;
+	struct store_node node;
+
+	if (!store_volume(api->store, volume, &v) || v.pool[0])
+		return names[OVERWRITE_UNKNOWN];
+	for (const struct store_replica *r = v.members; r < v.members + v.n_members; r++) {
+		if (!store_node(api->store, r->node, &node))
+			continue;
+		encryption_report_load(api->store, &node, &report);
+		if (report.readable.reach == OVERWRITE_UNKNOWN)
+			return names[OVERWRITE_UNKNOWN];
+		worst = report.readable.reach > worst ? report.readable.reach : worst;
+	}
+	return names[worst];
+}
+
+static void list_job(struct api *api, const char *id, const char *volume, struct jobs_row *list)
+{
+	struct job_row row = {.overwrite = find_reach(api, volume)};
+
+	text_fit(row.id, sizeof row.id, id);
+	text_fit(row.volume, sizeof row.volume, volume);
+	buf_append(&list->jobs, &row, sizeof row);
+}
+
+/* ---- the methods ---- */
+
 /* A repeated request finds its jobs, whatever has become of the volumes. */
-static bool pack_earlier_jobs(struct api *api, const struct msgpack_object *params, struct pack *p)
+static bool list_earlier_jobs(struct api *api, const struct msgpack_object *params, struct jobs_row *list)
 {
 	char id[NAME_BYTES_MAX];
 	struct store_job job;
@@ -153,12 +221,12 @@ static bool pack_earlier_jobs(struct api *api, const struct msgpack_object *para
 		derive_job_id(params, i, id);
 		if (!store_job(api->store, id, &job))
 			return i > 0;
-		pack_job(id, job.object, p);
+		list_job(api, id, job.object, list);
 	}
 }
 
 static int add_conversions(struct api *api, const struct msgpack_object *params, const struct selection *s,
-			   struct change *c, struct pack *p, struct err *e)
+			   struct change *c, struct jobs_row *list, struct err *e)
 {
 	struct apply_places *places = xcalloc(1, sizeof *places);
 	size_t n, n_jobs = 0;
@@ -172,7 +240,7 @@ static int add_conversions(struct api *api, const struct msgpack_object *params,
 		if (v->encrypted || (s->volume[0] ? strcmp(v->name, s->volume) : strcmp(v->vm, s->vm)) != 0)
 			continue;
 		derive_job_id(params, n_jobs++, id);
-		pack_job(id, v->name, p);
+		list_job(api, id, v->name, list);
 		rc = add_conversion(api, v, id, places, c, e);
 	}
 	free(places);
@@ -182,7 +250,7 @@ static int add_conversions(struct api *api, const struct msgpack_object *params,
 static int encrypt_selection(struct api *api, const struct msgpack_object *params, const struct selection *s,
 			     struct change *c, struct err *e)
 {
-	struct pack p = {.out = &c->result};
+	struct jobs_row list = {};
 	bool has_snapshots;
 
 	if (!store_encryption_is_active(api->store))
@@ -190,18 +258,17 @@ static int encrypt_selection(struct api *api, const struct msgpack_object *param
 				  err_set(e, PROTO_E_CONFLICT,
 					  "encryption at rest is not active; run kedge encryption enable first"),
 				  DETAIL_ENCRYPTION_OFF);
-	pack_map(&p);
-	pack_key(&p, "jobs");
-	pack_array(&p);
-	if (!pack_earlier_jobs(api, params, &p) && add_conversions(api, params, s, c, &p, e) < 0)
+	if (!list_earlier_jobs(api, params, &list) && add_conversions(api, params, s, c, &list, e) < 0) {
+		buf_free(&list.jobs);
 		return e->code;
-	pack_end(&p);
+	}
 	has_snapshots = encryption_has_plain_snapshots(api, s->vm);
 	if (has_snapshots)
 		effect_add(c->effects, EFFECT_WARNING, "vm", s->vm,
 			   "keeps snapshots that are not encrypted, and gets no new ones until you delete them all");
-	pack_kv_str(&p, "unencrypted_snapshots", has_snapshots ? s->vm : NULL);
-	pack_end(&p);
+	list.plain_snapshots = has_snapshots ? s->vm : NULL;
+	result_encode(&encryption_jobs_result, &list, &c->result);
+	buf_free(&list.jobs);
 	return 0;
 }
 

@@ -3,7 +3,9 @@
 #include "features/encryption/api/encryption.h"
 
 #include "agent/api/alerts/troubles.h"
+#include "agent/api/apply/apply_encrypted.h"
 #include "features/encryption/api/feature.h"
+#include "store/volumes/guest_files.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,51 +22,7 @@ static const char *const provider_states[PROVIDER_STATES] = {[PROVIDER_OK] = "ok
 							     [PROVIDER_REFUSED] = "refused",
 							     [PROVIDER_REJECTED] = "rejected"};
 
-/* ---- status ---- */
-
-static void pack_providers(const struct encryption_report *report, struct pack *p)
-{
-	pack_array(p);
-	for (const struct provider_report *r = report->providers; r < report->providers + report->n_providers; r++) {
-		pack_map(p);
-		pack_kv_str(p, "name", r->name);
-		pack_kv_str(p, "state", provider_states[r->state]);
-		pack_kv_bool(p, "has_slot", r->has_slot);
-		pack_kv_bool(p, "opens", r->opens);
-		pack_kv_str(p, "error", r->error);
-		pack_end(p);
-	}
-	pack_end(p);
-}
-
-static void pack_node(struct api *api, const struct store_node *node, struct pack *p)
-{
-	struct encryption_plan *plan = encryption_plan_load(api->store, node->name);
-	char reason[REASON_BYTES_MAX] = "";
-	struct encryption_report report;
-
-	encryption_report_load(api->store, node, &report);
-	if (report.state == ENCRYPTION_READY && node_leads(api->node))
-		(void)encryption_must_wait(api, node->node, reason);
-	pack_map(p);
-	pack_kv_str(p, "name", node->name);
-	pack_kv_str(p, "state", node_states[report.state]);
-	pack_kv_bool(p, "up", node->node == api->self || net_peer_is_up(api->net, node->node));
-	pack_kv_bool(p, "checked", strcmp(report.digest, plan->digest) == 0);
-	pack_kv_bool(p, "follows_policy", report.follows_policy && strcmp(report.digest, plan->digest) == 0);
-	pack_kv_bool(p, "can_unlock", report.state == ENCRYPTION_ENCRYPTED && !report.cannot_unlock);
-	pack_kv_str(p, "recovery_key_id", report.state >= ENCRYPTION_CONVERTING ? report.recovery_id : "");
-	pack_kv_str(p, "problem", reason[0] ? reason : report.problem);
-	pack_key(p, "depends_on");
-	pack_array(p);
-	for (size_t i = 0; encryption_report_dependency(&report, i); i++)
-		pack_str(p, encryption_report_dependency(&report, i));
-	pack_end(p);
-	pack_key(p, "providers");
-	pack_providers(&report, p);
-	pack_end(p);
-	(void)encryption_plan_free(plan);
-}
+/* ---- what is not encrypted ---- */
 
 static usec_t readable_until(struct api *api)
 {
@@ -116,45 +74,186 @@ bool encryption_has_plain_snapshots(struct api *api, const char *vm)
 	return found;
 }
 
-static void pack_names(struct api *api, const char *key, void (*find)(struct api *, struct buf *), struct pack *p)
+/* Likewise, of images. */
+static void find_plain_images(struct api *api, struct buf *ret)
+{
+	struct store_image *images = xcalloc(IMAGES_MAX, sizeof *images);
+	const bool are_encrypted =
+		store_encryption_is_active(api->store) && store_level(api->store) >= FEATURE_ENCRYPTED_FILES;
+
+	for (size_t i = 0, n = store_images(api->store, images, IMAGES_MAX); i < n; i++)
+		if (!are_encrypted || store_is_guest_file(api->store, images[i].digest))
+			buf_append(ret, images[i].name, NAME_BYTES_MAX);
+	free(images);
+}
+
+/* ---- status ---- */
+
+static void put_provider_state(const void *row, struct result_out *out)
+{
+	result_put_text(out, provider_states[((const struct provider_report *)row)->state]);
+}
+
+#define S struct provider_report
+static const struct result_key provider_keys[] = {
+	{"name", RESULT_STRING, FROM(name)},
+	{"state", RESULT_STRING, .put = put_provider_state, .values = "ok|unreachable|refused|rejected"},
+	{"has_slot", RESULT_BOOLEAN, FROM(has_slot), .help = "the node has its key wrapped by this provider"},
+	{"opens", RESULT_BOOLEAN, FROM(opens), .help = "that slot worked when it was last tried"},
+	{"error", RESULT_STRING, FROM(error)},
+	{0},
+};
+#undef S
+static const struct result provider_result = {"EncryptionProvider", provider_keys};
+
+#define S struct readable
+static const struct result_key readable_keys[] = {
+	{"images", RESULT_INTEGER, FROM(images), .help = "files of images and uploads that are still to be encrypted"},
+	{"audit_files", RESULT_INTEGER, FROM(audit_files), .help = "likewise, of the audit trail"},
+	{"swap", RESULT_STRING | OR_NULL, FROM(swap), .help = "a swap area that is not encrypted"},
+	{0},
+};
+#undef S
+static const struct result readable_result = {"UnencryptedFiles", readable_keys};
+
+struct node_row {
+	const char *name, *state, *recovery_key_id, *problem;
+	bool is_up, is_checked, follows_policy, can_unlock;
+	struct encryption_report report;
+};
+
+static void put_dependencies(const void *row, struct result_out *out)
+{
+	const struct encryption_report *report = &((const struct node_row *)row)->report;
+
+	for (size_t i = 0; encryption_report_dependency(report, i); i++)
+		result_put_text(out, encryption_report_dependency(report, i));
+}
+
+#define S struct node_row
+static const struct result_key node_keys[] = {
+	{"name", RESULT_STRING, FROM(name), COLUMN(1, "NODE", COLUMN_OWN)},
+	{"state", RESULT_STRING, FROM(state), .values = "plaintext|waiting|converting|joining|encrypted",
+	 COLUMN(2, "FILES")},
+	{"up", RESULT_BOOLEAN, FROM(is_up)},
+	{"checked", RESULT_BOOLEAN, FROM(is_checked), .help = "the node's report is about the current policy"},
+	{"follows_policy", RESULT_BOOLEAN, FROM(follows_policy), COLUMN(3, "POLICY", COLUMN_OWN)},
+	{"can_unlock", RESULT_BOOLEAN, FROM(can_unlock), COLUMN(4, "CAN UNLOCK", COLUMN_OWN)},
+	{"recovery_key_id", RESULT_STRING, FROM(recovery_key_id), COLUMN(5, "RECOVERY KEY")},
+	{"problem", RESULT_STRING, FROM(problem)},
+	{"depends_on", RESULT_STRING | AS_LIST, .put = put_dependencies,
+	 .help = "the providers that have a slot on the node, including those of an earlier policy"},
+	{"providers", RESULT_OBJECT | AS_LIST, EACH(report.providers, report.n_providers), .of = &provider_result,
+	 COLUMN(6, "PROVIDERS", COLUMN_OWN)},
+	{"unencrypted", RESULT_OBJECT, FROM(report.readable), WHEN(report.readable.is_known), .of = &readable_result,
+	 .help = "absent until the node has examined its files, which waits for the end of an upgrade"},
+	{0},
+};
+#undef S
+static const struct result node_result = {"EncryptionNode", node_keys};
+
+struct status_row {
+	struct api *api;
+	bool exists;
+	struct encryption_policy_spec policy;
+	const char *state, *new_volumes;
+	char recovery_key_id[RECOVERY_ID_DIGITS + 1];
+};
+
+static void put_node(struct api *api, const struct store_node *node, struct result_out *out)
+{
+	struct encryption_plan *plan = encryption_plan_load(api->store, node->name);
+	struct node_row row = {.name = node->name,
+			       .is_up = node->node == api->self || net_peer_is_up(api->net, node->node)};
+	const struct encryption_report *report = &row.report;
+	char reason[REASON_BYTES_MAX] = "";
+
+	encryption_report_load(api->store, node, &row.report);
+	if (report->state == ENCRYPTION_READY && node_leads(api->node))
+		(void)encryption_must_wait(api, node->node, reason);
+	row.state = node_states[report->state];
+	row.is_checked = strcmp(report->digest, plan->digest) == 0;
+	row.follows_policy = report->follows_policy && row.is_checked;
+	row.can_unlock = report->state == ENCRYPTION_ENCRYPTED && !report->cannot_unlock;
+	row.recovery_key_id = report->state >= ENCRYPTION_CONVERTING ? report->recovery_id : "";
+	row.problem = reason[0] ? reason : report->problem;
+	result_put_row(out, &row);
+	(void)encryption_plan_free(plan);
+}
+
+static void put_nodes(const void *row, struct result_out *out)
+{
+	const struct status_row *status = row;
+	struct store_node nodes[NODES_MAX];
+
+	for (size_t i = 0, n = status->exists ? store_hosts(status->api->store, nodes, NODES_MAX) : 0; i < n; i++)
+		put_node(status->api, &nodes[i], out);
+}
+
+static void put_choices(const void *row, struct result_out *out)
+{
+	const struct encryption_group *group = row;
+
+	for (size_t i = 0; i < group->n_any_of; i++)
+		result_put_text(out, group->any_of[i]);
+}
+
+static const struct result_key group_keys[] = {{"any-of", RESULT_STRING | AS_LIST, .put = put_choices}, {0}};
+static const struct result group_result = {"EncryptionGroup", group_keys};
+
+static void put_names(const struct status_row *status, void (*find)(struct api *, struct buf *), struct result_out *out)
 {
 	struct buf names = {0};
 
-	find(api, &names);
-	pack_key(p, key);
-	pack_array(p);
+	find(status->api, &names);
 	for (size_t at = 0; at < names.len; at += NAME_BYTES_MAX)
-		pack_str(p, (const char *)names.data + at);
-	pack_end(p);
+		result_put_text(out, (const char *)names.data + at);
 	buf_free(&names);
 }
 
-int method_encryption_status(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+static void put_volumes(const void *row, struct result_out *out)
 {
-	struct encryption_policy_spec policy = {0};
-	bool exists = encryption_policy_load(api->store, &policy);
-	struct store_node nodes[NODES_MAX];
-	size_t n = exists ? store_hosts(api->store, nodes, NODES_MAX) : 0;
-	char id[RECOVERY_ID_DIGITS + 1];
+	put_names(row, find_plain_volumes, out);
+}
 
-	(void)params;
-	(void)e;
-	(void)snprintf(id, sizeof id, "%.*s", RECOVERY_ID_DIGITS, policy.recovery_public_key);
-	pack_map(out);
-	pack_kv_str(out, "state", !exists ? "off" : store_encryption_is_active(api->store) ? "active" : "enabling");
-	pack_key(out, "require");
-	field_pack(kind_field(&encryption_policy_kind, "require"), &policy, out);
-	pack_kv_str(out, "recovery_key_id", id);
-	pack_kv_str(out, "recovery_public_key", policy.recovery_public_key);
-	pack_kv_str(out, "new_volumes", policy.new_volumes[0] ? policy.new_volumes : "plain");
-	pack_names(api, "unencrypted_volumes", find_plain_volumes, out);
-	pack_names(api, "unencrypted_snapshots", find_plain_snapshots, out);
-	pack_key(out, "nodes");
-	pack_array(out);
-	for (size_t i = 0; i < n; i++)
-		pack_node(api, &nodes[i], out);
-	pack_end(out);
-	pack_end(out);
+static void put_snapshots(const void *row, struct result_out *out)
+{
+	put_names(row, find_plain_snapshots, out);
+}
+
+static void put_images(const void *row, struct result_out *out)
+{
+	put_names(row, find_plain_images, out);
+}
+
+#define S struct status_row
+static const struct result_key status_keys[] = {
+	{"state", RESULT_STRING, FROM(state), .values = "off|enabling|active"},
+	{"require", RESULT_OBJECT | AS_LIST, EACH(policy.require, policy.n_require), .of = &group_result,
+	 .help = "the groups of key providers"},
+	{"recovery_key_id", RESULT_STRING, FROM(recovery_key_id)},
+	{"recovery_public_key", RESULT_STRING, FROM(policy.recovery_public_key)},
+	{"new_volumes", RESULT_STRING, FROM(new_volumes), .values = "encrypted|plain"},
+	{"unencrypted_volumes", RESULT_STRING | AS_LIST, .put = put_volumes},
+	{"unencrypted_snapshots", RESULT_STRING | AS_LIST, .put = put_snapshots, .help = "their VMs"},
+	{"unencrypted_images", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_images,
+	 .help = "those in CD-ROM drives; all until encryption is active and an upgrade is complete"},
+	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &node_result},
+	{0},
+};
+#undef S
+const struct result encryption_status_result = {"EncryptionState", status_keys};
+
+int method_encryption_status(struct api *api, const struct msgpack_object *, struct pack *out, struct err *)
+{
+	struct status_row row = {.api = api};
+
+	row.exists = encryption_policy_load(api->store, &row.policy);
+	row.state = !row.exists ? "off" : store_encryption_is_active(api->store) ? "active" : "enabling";
+	row.new_volumes = row.exists && encrypted_is_policy_default(api->store) ? "encrypted" : "plain";
+	(void)snprintf(row.recovery_key_id, sizeof row.recovery_key_id, "%.*s", RECOVERY_ID_DIGITS,
+		       row.policy.recovery_public_key);
+	result_pack(out, &encryption_status_result, &row);
 	return 0;
 }
 
@@ -186,6 +285,10 @@ static void find_of_node(struct trouble_list *l, const char *node, const struct 
 				  "%s still uses its previous key slots%s%s", node, colon, reason);
 	else if (failure)
 		(void)trouble_add(l, &encryption_alerts[ALERT_KEY_PROVIDER_FAILING], node, "%s: %s", node, reason);
+	if (report->readable.images || report->readable.audit_files)
+		trouble_add(l, &encryption_alerts[ALERT_FILES_UNENCRYPTED], node,
+			    "%s has not encrypted its images and its audit trail yet", node)
+			->is_expected = true;
 }
 
 static void find_readable(struct trouble_list *l)

@@ -3,7 +3,14 @@
 #include "features/encryption/api/feature.h"
 #include "features/encryption/kinds/encryption_policy.h"
 
-enum { M_encryption_active, M_node_encrypted, M_node_can_unlock, M_key_provider_up, M_volumes_unencrypted };
+enum {
+	M_encryption_active,
+	M_node_encrypted,
+	M_node_can_unlock,
+	M_key_provider_up,
+	M_volumes_unencrypted,
+	M_node_unencrypted_files
+};
 
 const struct metric encryption_metrics[] = {
 	[M_encryption_active] = {"kedge_encryption_active", "gauge",
@@ -19,6 +26,9 @@ const struct metric encryption_metrics[] = {
 	[M_volumes_unencrypted] = {"kedge_volumes_unencrypted", "gauge",
 				   "Volumes that are not encrypted. Absent without an encryption policy.",
 				   .labels = {NULL}},
+	[M_node_unencrypted_files] = {"kedge_node_unencrypted_files", "gauge",
+				      "Images and audit files that an encrypted node has yet to encrypt.",
+				      .labels = {"node"}},
 	{0},
 };
 
@@ -48,6 +58,9 @@ void encryption_collect(struct api *api, struct buf *out)
 			   r.state == ENCRYPTION_ENCRYPTED);
 		if (r.state == ENCRYPTION_ENCRYPTED)
 			metric_put(out, &encryption_metrics[M_node_can_unlock], nodes[i].name, "", !r.cannot_unlock);
+		if (r.readable.is_known)
+			metric_put(out, &encryption_metrics[M_node_unencrypted_files], nodes[i].name, "",
+				   r.readable.images + r.readable.audit_files);
 		for (size_t k = 0; k < r.n_providers; k++)
 			metric_put(out, &encryption_metrics[M_key_provider_up], nodes[i].name, r.providers[k].name,
 				   r.providers[k].state == PROVIDER_OK);

@@ -18,11 +18,13 @@ enum {
 	ALERT_ENCRYPTION_PENDING,
 	ALERT_KEY_PROVIDER_FAILING,
 	ALERT_UNLOCK_FAILING,
-	ALERT_VOLUMES_UNENCRYPTED
+	ALERT_VOLUMES_UNENCRYPTED,
+	ALERT_FILES_UNENCRYPTED,
 };
 
 extern const struct feature encryption_feature[];
 extern const struct kind_ops encryption_policy_ops, key_provider_ops;
+extern const struct result encryption_status_result, encryption_jobs_result, key_test_result;
 extern const struct alert_type encryption_alerts[];
 extern const struct metric encryption_metrics[];
 

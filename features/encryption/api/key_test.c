@@ -36,16 +36,28 @@ struct keys_options key_options(struct api *api, const _Atomic bool *cancel)
 		.cancel = cancel, .proxy = s->proxy, .no_proxy = s->no_proxy, .ca_file = s->ca_file};
 }
 
+struct test_row {
+	const char *node;
+	bool has_wrapped;
+};
+
+#define S struct test_row
+static const struct result_key test_keys[] = {
+	{"node", RESULT_STRING, FROM(node)},
+	{"wrapped", RESULT_BOOLEAN, FROM(has_wrapped), .help = "false if the node only logged in"},
+	{0},
+};
+#undef S
+const struct result key_test_result = {"KeyProviderTest", test_keys};
+
 static void finish(struct key_test *t, int code)
 {
+	const struct test_row row = {t->api->name,
+				     strcmp(t->provider.type, KEY_PROVIDER_VAULT) != 0 || t->provider.key[0]};
 	char text[2 * ANSWER_BYTES_MAX];
 	struct buf result = {0};
-	struct pack p = {.out = &result};
 
-	pack_map(&p);
-	pack_kv_str(&p, "node", t->api->name);
-	pack_kv_bool(&p, "wrapped", strcmp(t->provider.type, KEY_PROVIDER_VAULT) != 0 || t->provider.key[0]);
-	pack_end(&p);
+	result_encode(&key_test_result, &row, &result);
 	(void)snprintf(text, sizeof text, "node %s: %.400s", t->api->name, t->error.text);
 	ctl_answer(t->request, code, text, &result);
 	buf_free(&result);

@@ -14,7 +14,7 @@ static const struct command key_provider_commands[] = {
 static const struct command encryption_commands[] = {
 	{"encryption enable",
 	 "PROVIDER[,PROVIDER...]... [--new-volumes encrypted|plain] [--output FILE] [--no-wait] [--yes] [--dry-run]",
-	 "encrypt the state, the keys and new volumes on every node",
+	 "encrypt the state, keys, images and new volumes on every node",
 	 "  kedge encryption enable tpm tang-site,vault-hq\n"
 	 "Each argument is a group of key providers. After a reboot, a node needs one provider of every\n"
 	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.\n"
@@ -26,6 +26,11 @@ static const struct command encryption_commands[] = {
 	 "Reads the key from the terminal, standard input or FILE. On a node that is not locked, it only\n"
 	 "checks the key.",
 	 "-f", 0, command_encryption_unlock},
+	{"encryption decrypt", "FILE", "print an audit file or an image of this machine's node",
+	 "  kedge encryption decrypt /var/lib/kedge/audit/FILE | ssh root@n2 'cat >/var/lib/kedge/audit/FILE'\n"
+	 "Each node encrypts these files with its own key, so a copy is useless elsewhere. The node must be\n"
+	 "unlocked.",
+	 "", 1, command_encryption_decrypt},
 	{"encryption rewrap", "[--no-wait]", "wrap every node's key with the providers' current keys",
 	 "Run it after rotating a provider's key, and retire the old key only after it has succeeded. It\n"
 	 "also makes the nodes try a rejected credential once more.",
@@ -42,8 +47,8 @@ static const struct command vm_commands[] = {
 	 "  kedge vm stop db --wait\n"
 	 "  kedge vm encrypt db\n"
 	 "Each plain volume is copied to an encrypted one on the same nodes, which need the space for that. It\n"
-	 "is erased only when the copy is verified and all its replicas are in sync. The VM keeps its UUID, its\n"
-	 "addresses, its TPM and the names of its disks. Starting it meanwhile only makes the command fail.",
+	 "is overwritten only when the copy is verified and all its replicas are in sync. The VM keeps its UUID,\n"
+	 "its addresses, its TPM and the names of its disks. Starting it meanwhile makes the command fail.",
 	 "--detach --dry-run", 1 | PREVIEWS, command_vm_encrypt},
 	{0},
 };

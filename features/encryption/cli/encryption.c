@@ -4,6 +4,7 @@
 
 #include "cli/objects/dry_run.h"
 #include "cli/client/follow.h"
+#include "cli/output/result_table.h"
 #include "features/encryption/encryption.h"
 
 #include <errno.h>
@@ -48,26 +49,50 @@ static void print_groups(const struct msgpack_object *require)
 	}
 }
 
-static void add_row(struct table *t, const struct msgpack_object *node)
+static void add_providers(struct table *t, const struct msgpack_object *providers)
 {
-	const struct msgpack_object *providers = unpack_key(node, "providers");
-	char text[NAME_BYTES_MAX], state[NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX], state[NAME_BYTES_MAX];
 	struct buf list = {0};
 
 	for (size_t i = 0; i < unpack_count(providers); i++)
-		buf_printf(&list, "%s%s %s", i ? ", " : "", text_of(unpack_at(providers, i), "name", text, sizeof text),
+		buf_printf(&list, "%s%s %s", i ? ", " : "", text_of(unpack_at(providers, i), "name", name, sizeof name),
 			   text_of(unpack_at(providers, i), "state", state, sizeof state));
 	buf_append(&list, "", 1);
-	table_cell(t, "%s%s", text_of(node, "name", text, sizeof text), flag_of(node, "up") ? "" : " (down)");
-	table_cell(t, "%s", text_of(node, "state", text, sizeof text));
-	table_cell(t, "%s",
-		   flag_of(node, "follows_policy") ? "applied"
-		   : flag_of(node, "checked")      ? "failed"
-						   : "pending");
-	table_cell(t, "%s", flag_of(node, "can_unlock") ? "yes" : has(node, "state", "encrypted") ? "NO" : "-");
-	table_cell(t, "%s", text_of(node, "recovery_key_id", text, sizeof text)[0] ? text : "-");
 	table_cell(t, "%s", list.len > 1 ? (const char *)list.data : "-");
 	buf_free(&list);
+}
+
+static void add_cell(struct table *t, const char *key, const struct msgpack_object *node)
+{
+	char name[NAME_BYTES_MAX];
+
+	if (strcmp(key, "name") == 0)
+		table_cell(t, "%s%s", text_of(node, key, name, sizeof name), flag_of(node, "up") ? "" : " (down)");
+	else if (strcmp(key, "follows_policy") == 0)
+		table_cell(t, "%s", flag_of(node, key) ? "applied" : flag_of(node, "checked") ? "failed" : "pending");
+	else if (strcmp(key, "can_unlock") == 0)
+		table_cell(t, "%s", flag_of(node, key) ? "yes" : has(node, "state", "encrypted") ? "NO" : "-");
+	else
+		add_providers(t, unpack_key(node, key));
+}
+
+static void print_readable(const struct msgpack_object *node)
+{
+	const struct msgpack_object *plain = unpack_key(node, "unencrypted");
+	const unsigned long long images = number_of(plain, "images"), audit = number_of(plain, "audit_files");
+	char name[NAME_BYTES_MAX], swap[TEXT_BYTES];
+
+	(void)text_of(node, "name", name, sizeof name);
+	if (!plain && has(node, "state", "encrypted"))
+		(void)printf("%s has not examined its files yet; during an upgrade, they stay as they are.\n", name);
+	if (images || audit)
+		(void)printf("%s is still encrypting its files (images: %llu, audit trail: %llu).\n", name, images,
+			     audit);
+	if (text_of(plain, "swap", swap, sizeof swap)[0])
+		(void)printf(
+			"%s: the swap area %s is not encrypted. It can hold the memory of guests that started before "
+			"encryption or an upgrade; remove and overwrite it.\n",
+			name, swap);
 }
 
 static void print_problems(const struct msgpack_object *node)
@@ -108,10 +133,8 @@ static void print_names(const char *title, const struct msgpack_object *names)
 
 static void print_status(const struct msgpack_object *status)
 {
-	static const char *const titles[] = {"NODE", "FILES", "POLICY", "CAN UNLOCK", "RECOVERY KEY", "PROVIDERS"};
 	const struct msgpack_object *nodes = unpack_key(status, "nodes");
 	char text[NAME_BYTES_MAX];
-	struct table t;
 
 	if (has(status, "state", "off")) {
 		(void)puts("Encryption is off (kedge encryption enable --help).");
@@ -121,14 +144,13 @@ static void print_status(const struct msgpack_object *status)
 		     has(status, "state", "active") ? "active" : "being enabled");
 	print_groups(unpack_key(status, "require"));
 	(void)printf(". The recovery key is %s.\n\n", text_of(status, "recovery_key_id", text, sizeof text));
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; i < unpack_count(nodes); i++)
-		add_row(&t, unpack_at(nodes, i));
-	table_print(&t, "");
+	(void)result_view_print(&(struct result_view){"nodes", "EncryptionNode", .add_own_cell = add_cell}, status);
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		print_problems(unpack_at(nodes, i));
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		print_dependencies(unpack_at(nodes, i));
+	for (size_t i = 0; i < unpack_count(nodes); i++)
+		print_readable(unpack_at(nodes, i));
 	if (has(status, "new_volumes", "encrypted"))
 		(void)puts("\nNew volumes are encrypted.");
 	else if (has(status, "new_volumes", "plain"))
@@ -137,6 +159,8 @@ static void print_status(const struct msgpack_object *status)
 	print_names("\nVolumes that are readable on a stolen node: ", unpack_key(status, "unencrypted_volumes"));
 	print_names("\nVMs whose snapshots are readable on a stolen node, until you delete them all: ",
 		    unpack_key(status, "unencrypted_snapshots"));
+	print_names("\nImages that are readable on a stolen node, such as those in CD-ROM drives: ",
+		    unpack_key(status, "unencrypted_images"));
 }
 
 int command_encryption_status(const struct args *args, struct err *e)

@@ -10,6 +10,7 @@ int command_encryption_status(const struct args *args, struct err *e);
 int command_encryption_rewrap(const struct args *args, struct err *e);
 int command_encryption_recovery_key(const struct args *args, struct err *e);
 int command_encryption_unlock(const struct args *args, struct err *e);
+int command_encryption_decrypt(const struct args *args, struct err *e);
 int command_vm_encrypt(const struct args *args, struct err *e);
 int command_volume_encrypt(const struct args *args, struct err *e);
 

@@ -2,12 +2,14 @@
  * What the CLI does with a node's storage key: kedge encryption unlock, and the first key of a node that joins. */
 #include "features/encryption/cli/encryption.h"
 
+#include "base/storage/data_file.h"
 #include "base/storage/storage.h"
 #include "cli/feature.h"
 #include "cli/arguments/input.h"
 #include "features/encryption/encryption.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -166,6 +168,43 @@ int command_encryption_unlock(const struct args *args, struct err *e)
 	unlock_reader_close(&reader);
 	storage_wipe(&text);
 	buf_free(&file);
+	return rc;
+}
+
+static int print_content(int fd, const char *path, struct err *e)
+{
+	uint8_t chunk[64 << 10];
+	ssize_t n;
+
+	for (uint64_t at = 0; (n = data_file_read(fd, chunk, sizeof chunk, at)) > 0; at += (size_t)n)
+		if (fwrite(chunk, (size_t)n, 1, stdout) != 1 || fflush(stdout) != 0)
+			return err_set(e, PROTO_E_INTERNAL, "write the content: %s", strerror(errno));
+	if (n < 0 && errno == EIO)
+		return err_set(e, PROTO_E_INVALID, "'%s' is damaged, or belongs to another node; decrypt it there",
+			       path);
+	return n < 0 ? err_set(e, PROTO_E_INVALID, "read '%s': %s", path, strerror(errno)) : 0;
+}
+
+int command_encryption_decrypt(const struct args *args, struct err *e)
+{
+	const char *dir = context_dir(args), *path = args->words[0];
+	uint8_t key[STORAGE_KEY_BYTES];
+	int fd, rc;
+
+	if (context_is_remote(args) || args->json)
+		return err_set(
+			e, PROTO_E_INVALID,
+			"encryption decrypt prints a file of this machine: run it on the node, with --context local "
+			"and without --json");
+	if (!storage_key_cached(dir, key))
+		return err_set(e, PROTO_E_CONFLICT, "%s contains no encrypted node that is unlocked (see --dir)", dir);
+	data_files_use_key(key);
+	explicit_bzero(key, sizeof key);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "read '%s': %s", path, strerror(errno));
+	rc = print_content(fd, path, e);
+	(void)close(fd);
 	return rc;
 }
 

@@ -94,7 +94,7 @@ static const struct field fields[] = {
 	 .min = USEC_PER_SEC, .max = USEC_PER_SEC * 7 * 24 * 3600, .preset = "1h", .in_specs = true, .is_column = true},
 	{"new-volumes",
 	 "what a new volume or disk is, unless it sets encrypted; plain also ends the alert volumes-unencrypted; if "
-	 "omitted, the policy keeps its setting, and without one they are plain",
+	 "omitted, the policy keeps its setting, and without one they are encrypted",
 	 ENUM(new_volumes, "encrypted", "plain"), .in_specs = true, .stays = true, .example = "encrypted"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "recovery key in the safe at headquarters"},

@@ -6,6 +6,7 @@
 #include "agent/image/image_file.h"
 #include "agent/image/images.h"
 #include "base/mask.h"
+#include "base/storage/data_file.h"
 #include "features/fleet/api/feature.h"
 
 #include <fcntl.h>
@@ -89,7 +90,7 @@ static void read_cb(uv_work_t *work)
 	struct reader *r = work->data;
 	int fd = open(r->path, O_RDONLY | O_CLOEXEC);
 
-	if (fd < 0 || pread(fd, r->bytes, r->piece.data.n, (off_t)r->offset) != (ssize_t)r->piece.data.n) {
+	if (fd < 0 || data_file_read(fd, r->bytes, r->piece.data.n, r->offset) != (ssize_t)r->piece.data.n) {
 		r->piece.data.n = 0;
 		text_fit(r->piece.problem, sizeof r->piece.problem,
 			 "the hub's leader has no copy of the update: run kedge fleet offer there again");

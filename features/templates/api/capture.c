@@ -3,14 +3,20 @@
 #include "features/templates/api/capture.h"
 
 #include "agent/job/view_tool.h"
+#include "base/spawn.h"
+#include "base/storage/data_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 struct capture {
 	struct job_attempt *attempt;
 	struct err *error;
 	char volume[VOLUME_NAME_ID], path[IMAGE_PATH_MAX];
-	uint64_t gen, copies;
+	uint64_t gen, copies, size;
 	bool needs_uefi;
 	struct image_writer *file;
 };
@@ -29,6 +35,17 @@ static int check_unchanged(void *ctx, struct err *e)
 		return err_set(e, -EINVAL, "the VM was deleted, or the disk was detached");
 	if (vm.gen != c->gen)
 		return err_set(e, -EINVAL, "the VM was started; stop it, and repeat the command");
+	return 0;
+}
+
+static int measure_cb(void *ctx)
+{
+	struct capture *c = ctx;
+	struct store_volume v;
+
+	if (!store_volume_by_id(c->attempt->config->store, c->volume, &v))
+		return err_set(c->error, -EINVAL, "the VM was deleted, or the disk was detached");
+	c->size = v.size;
 	return 0;
 }
 
@@ -52,22 +69,54 @@ static int check_space(void *ctx, struct err *e)
 	return 0;
 }
 
-static int convert(struct capture *c)
+/* Writes an empty image, and returns the descriptor through which qemu-img fills it. */
+static int share_file(const struct capture *c, char ret_spec[DATA_FILE_SPEC_BYTES])
 {
-	const char *const argv[] = {"qemu-img", "convert", "-p",           "-f",    "raw",
-				    "-O",       "qcow2",   VIEW_TOOL_FILE, c->path, NULL};
+	int fd = open(c->path, O_RDWR | O_CLOEXEC), output = -1;
+
+	if (fd >= 0 && data_file_format_qcow2(fd, c->size) == 0)
+		output = data_file_share_with_qemu(fd, true);
+	if (output < 0)
+		output = err_set(c->error, -EAGAIN, "write %s: %s", c->path, strerror(errno));
+	else
+		data_file_describe(fd, VIEW_TOOL_OUTPUT_FD, ret_spec);
+	if (fd >= 0)
+		(void)close(fd);
+	return output;
+}
+
+static int fill_file(struct capture *c)
+{
+	char spec[DATA_FILE_SPEC_BYTES], target[sizeof spec + 16];
+	const char *const argv[] = {"qemu-img", "convert",      "-p",   "-n", "--target-is-zero", "-f", "raw", "-O",
+				    "qcow2",    VIEW_TOOL_FILE, target, NULL};
+	const int output = share_file(c, spec);
 	const struct view_tool tool = {.volume = c->volume,
 				       .argv = argv,
+				       .output = SPAWN_FD(output),
 				       .passes = 1,
 				       .check = check_unchanged,
 				       .watch = check_space,
 				       .ctx = c};
 	int rc;
 
+	if (output < 0)
+		return output;
+	(void)snprintf(target, sizeof target, "json:{\"file\":%s}", spec);
+	rc = job_run_on_view(c->attempt, &tool, c->error);
+	(void)close(output);
+	return rc;
+}
+
+static int convert(struct capture *c)
+{
+	int rc = job_on_loop(c->attempt->gate, measure_cb, c, c->error);
+
 	job_remove_work(c->path);
-	rc = open_file(c, &c->file); /* qemu-img would let everyone read a new file */
 	if (rc == 0)
-		rc = job_run_on_view(c->attempt, &tool, c->error);
+		rc = open_file(c, &c->file);
+	if (rc == 0)
+		rc = fill_file(c);
 	(void)image_writer_free(c->file);
 	return rc;
 }

@@ -86,11 +86,11 @@ static int read_disk(struct api *api, const struct msgpack_object *params, struc
 				  "volume '%s' is being initialized or restored; try again when that is complete",
 				  disks[i].name);
 	(void)unpack_bool(unpack_key(params, "decrypt"), &decrypts);
-	if (disks[i].encrypted && !decrypts) {
-		(void)err_set_in(e, PROTO_E_CONFLICT, "decrypt", "volume '%s' is encrypted, but images are not",
+	if (disks[i].encrypted && !decrypts && store_level(api->store) < FEATURE_ENCRYPTED_FILES) {
+		(void)err_set_in(e, PROTO_E_CONFLICT, "decrypt",
+				 "volume '%s' is encrypted, but images are not until the upgrade is complete",
 				 disks[i].name);
-		return err_needs_consent(e, PROTO_E_CONFLICT, "decrypt",
-					 "; accept that with --decrypt, or use kedge vm clone");
+		return err_needs_consent(e, e->code, "decrypt", "; accept that with --decrypt, or use kedge vm clone");
 	}
 	memcpy(ret->volume, disks[i].id, sizeof ret->volume);
 	ret->needs_uefi = i == 0 && disks[all - 1].disk == VM_FIRMWARE_DISK;
@@ -144,7 +144,8 @@ static const struct param params_capture[] = {
 	{"vm", PARAM_STRING, "a stopped VM, whose project owns the image", .required = true},
 	{"disk", PARAM_STRING, .help = "the name of its disk; default: the first"},
 	{"copies", PARAM_INTEGER, .help = "the number of nodes that store the image"},
-	{"decrypt", PARAM_BOOLEAN, .help = "accept that the image of an encrypted disk is not encrypted"},
+	{"decrypt", PARAM_BOOLEAN,
+	 .help = "during an upgrade, accept that the image of an encrypted disk is not encrypted"},
 	{0},
 };
 

@@ -48,8 +48,8 @@ static const struct command template_commands[] = {
 	 "  kedge image capture till-base --vm golden\n"
 	 "  kedge vm create till-7 --image till-base\n"
 	 "Remove the guest's identity first, with cloud-init clean or Sysprep. The first disk is copied, unless\n"
-	 "--disk names another. The image belongs to the VM's project. Images are not encrypted, so an\n"
-	 "encrypted disk requires --decrypt.",
+	 "--disk names another. The image belongs to the VM's project. On an encrypted site, it is\n"
+	 "encrypted; --decrypt is needed only while an upgrade is incomplete.",
 	 "--vm --disk --copies --decrypt --detach --dry-run", 1 | PREVIEWS, capture},
 	{0},
 };

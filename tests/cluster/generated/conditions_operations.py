@@ -416,7 +416,7 @@ def serve_backup(v):
 
 @row("image.capture image.rm")
 def capture(v):
-    v.do("image capture {new} --vm {vm} --disk root" + " --decrypt" * v.volume("{vm}.root")["encrypted"])
+    v.do("image capture {new} --vm {vm} --disk root")
     assert v.new in [image["name"] for image in v.site.rows("image")]
     v.do("image rm {new}")
 

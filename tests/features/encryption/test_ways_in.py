@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Every way to create a disk on an encrypted site. Each case of Ways is a row: it creates disks without asking for
-encryption, and its cleanup writes a marker to each of them, and searches all files of all nodes for it."""
+encryption, and its cleanup writes a marker to each of them, and searches the whole devices of all nodes for it. The
+ways in for images and uploads are in test_data_files.py."""
 import contextlib
 import hashlib
 import json
@@ -33,7 +34,7 @@ import web
 import wizard_case
 from key_servers import document
 from stand_ins import disk, template, text_of, vm
-from volume_content import content_of, exported, readable_on
+from volume_content import content_of, exported, on_devices
 
 # Code that creates a volume, or writes a document with disks; and, in deploy/, any client that applies documents.
 CREATES = re.compile(r'&command_volume_create_type, |\bapply_(volume|documents)\((\w+->)?api\b|'
@@ -97,6 +98,10 @@ class Table(unittest.TestCase):
         self.assertTrue(is_way_in("deploy/pulumi/x.go", 'post("/v1/apply")'))
 
 
+class Cluster(volume_content.OwnDevices, wizard_case.Cluster):
+    pass
+
+
 class Ways(wizard_case.Wizards, test_ui.UiCase):
     slow = True
     nodes = 2
@@ -104,7 +109,7 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
 
     @classmethod
     def create_cluster(cls) -> harness.Cluster:
-        c = wizard_case.Cluster(cls.nodes, name=cls.__name__)
+        c = Cluster(cls.nodes, name=cls.__name__)
         cls.enterClassContext(encrypted.enable(c, new_volumes=None))
         return c
 
@@ -137,7 +142,7 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
             with exported(c, name) as uri:
                 volume_content.write(c, uri, content_of(name))
                 self.assertTrue(volume_content.read(uri).startswith(content_of(name)))
-        self.assertEqual(readable_on(c, *new, self.id()), self.expected, list(new))
+        self.assertEqual(on_devices(c, *new, self.id()), self.expected, list(new))
 
     def kedge(self, *args: str) -> None:
         self.c.command(1, *args, timeout=300)
@@ -213,18 +218,24 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
         self.c.wait_for(lambda: self.volumes()["converted.root"]["encrypted"], 60, "the disk is encrypted")
         self.b.go("images")
 
+    def test_image(self) -> None:
+        """A moved disk, and a template that is made from its VM."""
+        appliances.convert(content_of(self.id()).ljust(4 << 20, b"\0"), self.c.root + "/moved.vmdk", "vmdk")
+        self.kedge("image", "add", "moved", self.c.root + "/moved.vmdk")
+        self.c.apply(1, text_of(vm("moved", run=False, disks=[disk("root", size="4MiB", image="moved")])))
+        volume_content.await_ready(self.c, "moved.root")
+        self.kedge("image", "capture", "template", "--vm", "moved")
+
     def test_import(self) -> None:
         self.kedge("import", str(self.local_file("a.ova", self.appliance())), "--name", "imported", "--yes")
 
     def test_import_by_a_node(self) -> None:
-        """Only the OVA is plain, and it is removed afterwards."""
         ova = self.appliance()
         self.c.apply(1, document("ova-import", "fetched", url=self.serve_https(lambda _: (200, ova)),
                                  sha256=hashlib.sha256(ova).hexdigest(), networks=["none"]))
         self.c.wait_for(lambda: self.c.kedge(1, "ova-import", "show", "fetched")["status"]["state"] == "imported", 120,
                         "the import is complete")
         self.assertNotIn("job-", str(self.c.kedge(1, "image", "ls")))
-        self.c.wait_for(lambda: not readable_on(self.c, self.id()), 120, "the OVA is removed", poll=1)
 
     def test_container(self) -> None:
         self.c.command(1, "apply", "-f", "-", timeout=300, text=text_of(vm(
@@ -232,7 +243,10 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
             container={"image": "docker://" + self.container_image(), "mounts": ["data:/data"]})))
 
     def test_stack(self) -> None:
-        self.kedge("import", self.stack("shop"), "--yes")
+        directory = self.stack("shop")
+        os.mkdir(directory + "/cards")
+        pathlib.Path(directory, "cards/all").write_bytes(content_of(self.id()))
+        self.kedge("import", directory, "--yes", "--data", f"cards={directory}/cards")
 
     def test_rollout(self) -> None:
         hub = self.enterContext(harness.NoGuests(1, name="hub"))

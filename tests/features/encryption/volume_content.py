@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reads and writes a volume as a guest would, and searches the nodes' files for what was written."""
+"""Reads and writes a volume as a guest would, and searches the nodes' files and devices for what was written."""
 import contextlib
+import os
 import pathlib
 import subprocess
 from collections.abc import Iterator
+from typing import Any
 
 import disks
 import harness
@@ -46,3 +48,38 @@ def read(uri: str) -> bytes:
 def readable_on(c: harness.Cluster, *names: str) -> list[str]:
     """The nodes that have the marker of one of @names in any file."""
     return [node.name for node in c.nodes if storage_key.plaintext_files(node.dir, list(map(marker_of, names)))]
+
+
+class OwnDevices:
+    """For a harness.Cluster: each data directory is a file system of its own. It is mounted with `sync`, so that even a
+    short-lived file reaches the device, and without `discard`, so that its blocks stay there."""
+
+    def mount_device(self: Any, i: int) -> None:
+        path = self.node(i).dir
+        os.mkdir(path)
+        subprocess.run(["truncate", "-s", "8G", path + ".device"], check=True)
+        subprocess.run(["mkfs.ext4", "-q", "-O", "^has_journal", "-i", "131072", path + ".device"], check=True)
+        subprocess.run(["mount", "-o", "loop,sync,nobarrier,nodiscard,noinit_itable", path + ".device", path],
+                       check=True)
+        os.rmdir(path + "/lost+found")
+
+    def init(self: Any, i: int) -> None:
+        self.mount_device(i)
+        super().init(i)  # type: ignore[misc]
+
+    def join(self: Any, i: int, *args: Any, **options: Any) -> Any:
+        self.mount_device(i)
+        return super().join(i, *args, **options)  # type: ignore[misc]
+
+
+def devices_with(c: harness.Cluster, markers: list[bytes]) -> list[str]:
+    """The nodes of a cluster with OwnDevices that have one of @markers anywhere, also in free blocks."""
+    def has_marker(path: str) -> bool:
+        subprocess.run(["sync", "-f", path], check=True)
+        with open(path + ".device", "rb") as device:
+            return any(marker in data for data in storage_key.data_extents(device.fileno()) for marker in markers)
+    return [node.name for node in c.nodes if os.path.ismount(node.dir) and has_marker(node.dir)]
+
+
+def on_devices(c: harness.Cluster, *names: str) -> list[str]:
+    return devices_with(c, list(map(marker_of, names)))

@@ -154,12 +154,11 @@ class Limits(test_backups.Backups):
         self.c.wait_for(lambda: self.c.apply(1, text_of(stand_ins.vm(vm, run=False, disks=[root]))), 60, "a new VM")
         self.c.wait_for(lambda: not disks.volume(self.c, 1, vm + ".root")["filling"], 60, "the disk is initialized")
 
-    def test_an_encrypted_disk_needs_consent(self) -> None:
+    def test_an_encrypted_disk_needs_no_consent(self) -> None:
         self.define("former", "noise", True)
         self.run_kedge("vm", "rename", "former", "secret")  # the key does not depend on the name
-        self.assertIn("--decrypt", self.refused("image", "capture", "plain", "--vm", "secret"))
-        self.run_kedge("image", "capture", "plain", "--vm", "secret", "--decrypt")
-        self.define("copy", "plain", False)
+        self.run_kedge("image", "capture", "image", "--vm", "secret")
+        self.define("copy", "image", False)
         self.assertEqual(self.content_of(self.c, "copy.root"), CONTENT[4:] + bytes(4))
 
     def test_the_disk_is_not_filled(self) -> None:

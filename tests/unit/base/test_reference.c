@@ -72,7 +72,7 @@ static const struct subject {
 	 ""},
 	{"Access and certificates", "login-* account-* identity-* token-* certificate-* ca-* trusted-ca-* acme-* web-*",
 	 ""},
-	{"Secrets and encryption", "secret-* encryption-* key-* unlock-* volumes-unencrypted", ""},
+	{"Secrets and encryption", "secret-* encryption-* key-* unlock-* volumes-unencrypted files-unencrypted", ""},
 	{"Monitoring, audit and policies", "metrics-* notification-* audit-* policy-*", ""},
 	{"Fleet", "fleet-*", ""},
 };

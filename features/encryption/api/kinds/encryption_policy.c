@@ -75,12 +75,20 @@ static int validate(struct plan *plan, struct mistake *m)
 	return rc;
 }
 
-static void status(struct api *api, const char *name, struct pack *p)
+static void put_active(const void *store, struct result_out *out)
 {
-	(void)name;
-	pack_map(p);
-	pack_kv_bool(p, "active", store_encryption_is_active(api->store));
-	pack_end(p);
+	result_put_bool(out, store_encryption_is_active((struct store *)store));
+}
+
+static const struct result_key status_keys[] = {
+	{"active", RESULT_BOOLEAN, .put = put_active, .help = "every node has been encrypted"},
+	{0},
+};
+static const struct result status_result = {"EncryptionPolicyStatus", status_keys};
+
+static void status(struct api *api, const char *, struct pack *p)
+{
+	result_pack(p, &status_result, api->store);
 }
 
 const struct kind_ops encryption_policy_ops = {
@@ -91,5 +99,6 @@ const struct kind_ops encryption_policy_ops = {
 	.limit = 1,
 	.validate = validate,
 	.status = status,
+	.status_result = &status_result,
 	.check_delete = encryption_check_delete,
 };

@@ -64,7 +64,7 @@ function plainVolumes(vms: string[]): string[] {
   return state.status?.volumes.filter(v => !v.encrypted && vms.includes(v.vm ?? '')).map(v => v.name) ?? [];
 }
 
-const ENCRYPT_TEXT = 'A task copies each plain volume to an encrypted one, and erases it once that copy is verified and in sync.';
+const ENCRYPT_TEXT = 'A task copies each plain volume to an encrypted one, and overwrites it once that copy is verified and in sync. An SSD or a copy-on-write file system can keep old copies.';
 
 const WORDINGS: Record<string, Wording> = {
   'vm.start': { isImmediate: true, applies: (vm: Vm) => vm.want !== 'running' && !vm.deleting },

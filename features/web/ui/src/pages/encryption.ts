@@ -4,22 +4,11 @@ import { forSite, rpc } from '../api';
 import { Child, h } from '../dom';
 import { askFor } from '../prompt';
 import { query, read } from '../query';
+import { EncryptionNode, EncryptionState } from '../results';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
 import { badge, card, changeButton, facts, heading, loaded, note, soft } from '../widgets';
-
-interface Provider { name: string; state: string; error: string }
-
-interface NodeState {
-  name: string; state: string; up: boolean; checked: boolean; follows_policy: boolean; can_unlock: boolean;
-  recovery_key_id: string; problem: string; providers: Provider[]; depends_on: string[];
-}
-
-interface Status {
-  state: string; require: { 'any-of': string[] }[]; recovery_key_id: string; nodes: NodeState[];
-  new_volumes?: string; unencrypted_volumes: string[]; unencrypted_snapshots: string[];
-}
 
 function rewrap(): void {
   askFor({
@@ -30,11 +19,11 @@ function rewrap(): void {
   });
 }
 
-function policyBadge(node: NodeState): Child {
+function policyBadge(node: EncryptionNode): Child {
   return node.follows_policy ? badge('good', 'applied') : badge('warn', node.checked ? 'failed' : 'pending');
 }
 
-function providers(node: NodeState): Child {
+function providers(node: EncryptionNode): Child {
   return [
     node.providers.map(({ name, state, error }) =>
       h('div', {}, badge(state === 'ok' ? 'good' : 'warn', `${name}: ${state}`), error && soft(` ${error}`))),
@@ -43,12 +32,23 @@ function providers(node: NodeState): Child {
   ];
 }
 
-function nodeTable(rows: NodeState[]): Child {
+function readable({ state, unencrypted }: EncryptionNode): Child {
+  if (!unencrypted) return state === 'encrypted' && soft('Not examined yet');
+  const files = unencrypted.images + unencrypted.audit_files;
+  return [
+    files > 0 && h('div', {}, `Files still being encrypted: ${files}`),
+    unencrypted.swap && h('div', {}, badge('warn', `swap ${unencrypted.swap}`)),
+    !files && !unencrypted.swap && 'None',
+  ];
+}
+
+function nodeTable(rows: EncryptionNode[]): Child {
   return table({
     id: 'encryption', rows, key: row => row.name, empty: 'No nodes.',
     columns: [
       { title: 'Node', cell: row => [h('b', {}, row.name), !row.up && soft(' (down)')], value: row => row.name, class: 'text' },
       { title: 'Files', cell: row => badge(row.state === 'encrypted' ? 'good' : 'warn', row.state), value: row => row.state },
+      { title: 'Unencrypted', cell: readable, class: 'text' },
       { title: 'Policy', cell: policyBadge },
       { title: 'Can unlock', cell: row => row.state === 'encrypted' && (row.can_unlock ? badge('good', 'yes') : badge('bad', 'no')) },
       { title: 'Recovery key', cell: row => h('code', {}, row.recovery_key_id), class: 'wide' },
@@ -57,7 +57,7 @@ function nodeTable(rows: NodeState[]): Child {
   });
 }
 
-function content(status: Status): Child {
+function content(status: EncryptionState): Child {
   if (status.state === 'off') {
     return note('warn', 'Encryption at rest is off. Define key providers, then run ', h('code', {}, forSite('kedge encryption enable')), ', which shows the recovery key.');
   }
@@ -70,6 +70,7 @@ function content(status: Status): Child {
       ['New volumes', status.new_volumes === 'encrypted' ? 'Encrypted' : 'Plain by default'],
       ['Unencrypted volumes', status.unencrypted_volumes.join(', ') || 'None'],
       ['VMs with unencrypted snapshots', status.unencrypted_snapshots.join(', ') || 'None'],
+      status.unencrypted_images && ['Unencrypted images (in CD-ROM drives)', status.unencrypted_images.join(', ') || 'None'],
     ])),
     h('section.card', {}, nodeTable(status.nodes)),
   ];
@@ -80,7 +81,7 @@ export function encryptionPage(): Page {
     title: 'Encryption',
     view: () => [
       heading({ title: 'Encryption', lead: 'Whether each node is encrypted, and could unlock at its last periodic check.' }),
-      loaded(query('encryption.status', 5000, () => read<Status>('encryption.status')), content),
+      loaded(query('encryption.status', 5000, () => read<EncryptionState>('encryption.status')), content),
     ],
   };
 }

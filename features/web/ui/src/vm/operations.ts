@@ -61,8 +61,6 @@ export function makeTemplate(vm: Vm): void {
       return {
         name: { description: 'of the image, under Storage, Images' },
         disk: disks.length > 1 && { enum: disks, default: disks[0] },
-        decrypt: volumesOf(vm).some(volume => volume.encrypted) &&
-          { type: 'boolean', title: 'Store it unencrypted', description: 'required for an encrypted disk, because images are not encrypted' },
       };
     },
     submit: async values => {
