@@ -16,7 +16,7 @@ kedge_library(api SOURCES
   cluster/node_references.c cluster/power.c cluster/power_update.c cluster/removals.c cluster/witness.c
   objects/controller.c objects/effects.c objects/events.c objects/jobs.c objects/list_cache.c objects/member_status.c
   objects/observations.c objects/readiness.c objects/resource_change.c objects/resource_read.c objects/views.c
-  objects/views_image.c objects/views_volume.c objects/vm_nics.c
+  objects/views_image.c objects/views_node.c objects/views_volume.c objects/vm_nics.c
   requests/authorize.c requests/ctl.c requests/ctl_conn.c requests/ctl_files.c requests/ctl_handover.c
   requests/ctl_peer.c requests/ctl_response.c requests/ctl_submit.c requests/ctl_work.c requests/disk_stream.c
   requests/dry_run.c requests/method_check.c requests/method_table.c requests/methods.c requests/params.c

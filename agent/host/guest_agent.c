@@ -3,7 +3,7 @@
 #include "agent/host/guests_internal.h"
 
 #include "proto/proto.h"
-#include "agent/host/guests_results.h"
+#include "proto/result.h"
 
 #include <stdlib.h>
 #include <string.h>

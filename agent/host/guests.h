@@ -133,6 +133,8 @@ bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned);
 bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen);
 /* [loop] Whether the guest is a container, whose agent is kedge-init. */
 bool guests_is_container(struct guests *g, const char *vm, uint64_t gen);
+/* The results of guests_ask_agent() and guests_ask_screen(). */
+extern const struct result guests_agent_result, guests_screen_result;
 /* vm.screen of a guest that runs here; docs/internals/wire.md has @params. */
 void guests_ask_screen(struct guests *g, struct request *r, const struct store_vm *vm,
 		       const struct msgpack_object *params);

@@ -6,7 +6,7 @@
 #include "agent/host/guests_internal.h"
 
 #include "proto/proto.h"
-#include "agent/host/guests_results.h"
+#include "proto/result.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #include "agent/api/apply/apply_result.h"
 
 #include "agent/api/objects/effects.h"
-#include "proto/resource/diff.h"
+#include "proto/resource/resource.h"
 
 #define TOLD_BYTES_MAX (256u << 10) /* of a result; later changes are applied, but lack their fields */
 

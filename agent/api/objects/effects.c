@@ -83,8 +83,3 @@ static const struct result_key effects_keys[] = {
 	{0},
 };
 const struct result effects_result = {"Impact", effects_keys};
-
-void effects_pack(const struct buf *effects, struct pack *p)
-{
-	result_pack_keys(p, &effects_result, effects);
-}

@@ -27,7 +27,5 @@ void effect_add(struct buf *effects, enum effect effect, const char *kind, const
 	KEDGE_PRINTF(5, 6);
 /* The keys `effects` and `effects_omitted`, for RESULT_KEYS. The row is the struct buf of effect_add(). */
 extern const struct result effects_result;
-/* Pack `effects` into an open map, unless there are none. */
-void effects_pack(const struct buf *effects, struct pack *p);
 
 #endif

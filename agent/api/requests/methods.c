@@ -32,10 +32,9 @@
 #include "agent/api/apply/apply_result.h"
 #include "agent/api/vms/system_disk.h"
 #include "agent/api/requests/results.h"
-#include "agent/host/guests_results.h"
-#include "agent/host/console.h"
+#include "agent/host/host.h"
 #include "agent/devices/devices.h"
-#include "agent/image/images.h"
+#include "agent/image/image.h"
 
 #include <stdio.h>
 #include <string.h>
