@@ -265,6 +265,11 @@ static void cards(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t
 	know(h, vm, gen, HYPERVISOR_CARDS);
 }
 
+static void media(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
+{
+	know(h, vm, gen, HYPERVISOR_MEDIA);
+}
+
 static void disks(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
 {
 	know(h, vm, gen, HYPERVISOR_DISKS);
@@ -318,6 +323,7 @@ const struct hypervisor_ops kedge_hypervisor = {.version = HYPERVISOR_VERSION,
 						.resize = resize,
 						.cards = cards,
 						.disks = disks,
+						.media = media,
 						.agent = agent,
 						.examine = examine,
 						.forget = forget,
