@@ -452,8 +452,9 @@ const struct command core_commands[] = {
 	 "--name -f --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, command_cert_revoke},
 	{"cert rotate-ca", "[--force] [--no-wait] [--yes] [--dry-run]",
 	 "replace the cluster's CA while VMs keep running",
-	 "Run it on a node, after removing any stolen node. All context files and join tokens stop working\n"
-	 "immediately. --force proceeds although members are down; they get the new CA when they return.",
+	 "Remove any stolen node first. All context files and join tokens stop working immediately, so you\n"
+	 "need access to a node afterwards. --force proceeds although members are down; they get the new CA\n"
+	 "when they return.",
 	 "--force --no-wait --yes --dry-run", PREVIEWS, command_cert_rotate_ca},
 	{"cert pin", "NODE -f FILE", "readmit an unpinned member that missed a CA rotation",
 	 "FILE is a copy of the member's pki/node.crt. Only a member that has not been connected since the\n"

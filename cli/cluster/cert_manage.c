@@ -239,11 +239,9 @@ static int follow_rotation(const struct args *args, struct err *e)
 int command_cert_rotate_ca(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
+	bool waits = !args->no_wait && !context_is_remote(args); /* the rotation invalidates a context */
 	int rc;
 
-	if (context_is_remote(args))
-		return err_set(e, PROTO_E_INVALID,
-			       "cert rotate-ca invalidates this context: run it on a node, with --context local");
 	if (!args->yes)
 		(void)fprintf(stderr, "All context files and join tokens stop working. VMs keep running.\n");
 	if (!confirmed(args, "rotate"))
@@ -251,12 +249,12 @@ int command_cert_rotate_ca(const struct args *args, struct err *e)
 			       "cert rotate-ca: not confirmed, nothing was changed (use --yes to confirm)");
 	rc = ask_call(args, ASK_CHANGE, "cert.rotate_ca",
 		      ARGS(ARG_BOOL("confirm", true), ARG_BOOL("force", args->force)), &answer, e);
-	if (rc == 0 && !args->no_wait)
+	if (rc == 0 && waits)
 		rc = follow_rotation(args, e);
 	else if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		(void)printf("started; kedge cert ls shows the progress\n");
+		(void)printf("started; kedge cert ls on a node shows the progress\n");
 	rpc_free(&answer);
 	return rc;
 }

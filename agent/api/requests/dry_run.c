@@ -345,7 +345,7 @@ static void cert_revoke(const struct call *c)
 static void cert_rotate_ca(const struct call *c)
 {
 	effect_add(c->effects, EFFECT_REPLACE, "certificate", "ca",
-		   "is replaced; all context files and join tokens stop working");
+		   "is replaced; all context files and join tokens stop working, so issue new ones on a node");
 }
 
 void dry_run_describe(struct api *api, const char *name, const struct msgpack_object *params, struct buf *effects)

@@ -152,9 +152,19 @@ class Revocation(Case):
                            (["revoke", "-f", str(certs.path(self.c, 1, "node.key"))], "no PEM certificate"),
                            (["pin", "n2", "-f", str(certs.path(self.c, 1, "node.crt"))], "does not belong to n2"),
                            (["pin", "n2", "-f", certs.Authority(self.c, 1).issue("node:2")], "another key"),
-                           (["rotate-ca"], "not confirmed"),
-                           (["rotate-ca", "--yes", "--context", self.issue("adam")], "run it on a node")):
+                           (["rotate-ca"], "not confirmed")):
             self.assertIn(text, self.c.command(1, "cert", *args, check=False).stderr)
+
+
+class RemoteRotation(Case):
+    nodes = 1
+
+    def test_a_context_can_start_the_rotation_that_invalidates_it(self):
+        file, before = self.issue("adam", "--role", "admin"), certs.listing(self.c, 1)["ca"]["id"]
+        self.assertIn("started", self.c.command(1, "cert", "rotate-ca", "--yes", "--context", file).stdout)
+        certs.wait_rotated(self.c, [1])
+        self.assertNotEqual(certs.listing(self.c, 1)["ca"]["id"], before)
+        self.assertNotEqual(self.c.command(1, "cert", "ls", "--context", file, check=False).returncode, 0)
 
 
 class DamagedFiles(Case):
