@@ -37,6 +37,31 @@ CALLS: list[tuple[str, str, Json]] = [
     (r"site shutdown --keep-on", "site.shutdown", {"confirm": True, "keep_on": True}),
     (r"site resume", "site.resume", {}),
     (r"encryption rewrap", "encryption.rewrap", {}),
+    (r"vm erase (?P<name>\S+) --after 0 --snapshots", "vm.erase", {"after_sec": 0, "snapshots": True}),
+    (r"backup prune (?P<name>\S+) --target (?P<target>\S+)", "backup.prune", {}),
+    (r"backup rm (?P<name>\S+) --target (?P<target>\S+)", "backup.destroy", {}),
+    (r"backup key export (?P<name>\S+)", "backup.export_key", {}),
+    (r"job cancel (?P<name>\S+)", "job.cancel", {}),
+    (r"image capture (?P<name>\S+) --vm (?P<vm>\S+) --disk (?P<disk>\S+)", "image.capture", {}),
+    (r"image capture (?P<name>\S+) --vm (?P<vm>\S+) --disk (?P<disk>\S+) --decrypt", "image.capture",
+     {"decrypt": True}),
+    (r"vm-set drained (?P<name>\S+) (?P<member>\S+)", "vm-set.drained", {}),
+    (r"token", "token.create", {}),
+    (r"cert revoke --name (?P<name>\S+)", "cert.revoke", {}),
+    (r"cert rotate-ca", "cert.rotate_ca", {"confirm": True}),
+]
+
+# The same for commands that act on a restore point. The groups name, at and target select it in backup.points.
+POINT_CALLS: list[tuple[str, str, Json]] = [
+    (r"snapshot rm (?P<name>\S+) (?P<at>\S+)", "backup.forget", {}),
+    (r"snapshot rollback (?P<name>\S+) (?P<at>\S+)( --target (?P<target>\S+))?", "backup.rollback", {}),
+    (r"snapshot rollback (?P<name>\S+) (?P<at>\S+) --target (?P<target>\S+) --instant", "backup.rollback",
+     {"instant": True}),
+    (r"vm clone (?P<name>\S+)@(?P<at>\S+) (?P<as>\S+)", "backup.restore", {}),
+    (r"restore (?P<name>\S+)( --as (?P<as>\S+))? --target (?P<target>\S+)", "backup.restore", {}),
+    (r"restore (?P<name>\S+) --as (?P<as>\S+) --target (?P<target>\S+) --instant", "backup.restore",
+     {"instant": True}),
+    (r"backup export (?P<name>\S+) --node (?P<node>\S+) --target (?P<target>\S+)", "backup.export", {}),
 ]
 
 # A command's pattern, whose first group names the object, its collection, and the fields that it gives a spec.
@@ -76,10 +101,22 @@ class Rest:
             if match := re.fullmatch(pattern, line):
                 params = {key: value for key, value in match.groupdict().items() if value}
                 return self.client.request("POST", "/v1/rpc/dry_run." + match.expand(method), {**params, **more})
+        for pattern, method, more in POINT_CALLS:
+            if match := re.fullmatch(pattern, line):
+                return self.on_point(method, {key: value for key, value in match.groupdict().items() if value} | more)
         for pattern, collection, change in EDITS:
             if match := re.fullmatch(pattern, line):
                 return self.edit(f"/v1/{collection}/{match[1]}", lambda spec: change(spec, *match.groups()[1:]))
         return None
+
+    def on_point(self, method: str, params: Json) -> web.Response:
+        selection = {"at": "latest"} | {key: params.pop(key) for key in ("name", "at", "target") if key in params}
+        listing = self.client.request("POST", "/v1/rpc/backup.points", selection)
+        if listing.status != 200:
+            return listing
+        point, = listing.json["points"]
+        address = {"target": point["target"], "repository": point["repository"], "point": point["id"]}
+        return self.client.request("POST", "/v1/rpc/dry_run." + method, address | params)
 
     def edit(self, path: str, change: Callable[[Json], Json]) -> web.Response:
         current = self.client.request("GET", path)
