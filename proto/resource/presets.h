@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The fields with which `kedge vm create` and the web UI begin a VM. /v1/schema publishes them. */
+ * The default memory of a VM, and the fields of the preset `windows`. /v1/schema publishes them. */
 #ifndef KEDGE_RESOURCE_PRESETS_H
 #define KEDGE_RESOURCE_PRESETS_H
 
-#define PRESET_MEMORY "1GiB"
+#define PRESET_MEMORY       "1GiB"
+#define PRESET_MEMORY_BYTES (1ull << 30)
 
 /* The minimums of Windows 11. */
 #define PRESET_WINDOWS_VCPUS    "2"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields for a VM's limits and live resizing, and the named sizes. */
+#include "proto/resource/presets.h"
 #include "proto/resource/table.h"
 
 #include <ctype.h>
@@ -89,7 +90,9 @@ uint32_t vm_spec_vcpus(const struct vm_spec *vm)
 
 uint64_t vm_spec_memory(const struct vm_spec *vm)
 {
-	return vm->memory ? vm->memory : memory_of(vm->size);
+	if (vm->memory)
+		return vm->memory;
+	return vm->size[0] ? memory_of(vm->size) : PRESET_MEMORY_BYTES;
 }
 
 static const char *memory_mistake(const struct vm_scaling *s, uint64_t memory)

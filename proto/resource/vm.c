@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a VM. */
+#include "proto/resource/presets.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
@@ -203,8 +204,9 @@ static const struct field vm_fields[] = {
 	{"nested",
 	 "let the guest run a hypervisor; requires cpu host, which always allows that before hardware version 4",
 	 BOOL(nested), .preset = "false", .in_specs = true, .counts = COUNTS_NEXT_START},
-	{"memory", "guest memory size", SIZE(memory), .required = true, .instead = "size", .is_computed = true,
-	 .min = MEMORY_BYTES_MIN, .max = MEMORY_BYTES_MAX, .counts = COUNTS_NEXT_START, .example = "512MiB"},
+	{"memory", "guest memory size", SIZE(memory), .instead = "size", .is_computed = true,
+	 .default_help = PRESET_MEMORY, .min = MEMORY_BYTES_MIN, .max = MEMORY_BYTES_MAX, .counts = COUNTS_NEXT_START,
+	 .example = "512MiB"},
 	{"size", "instead of vcpus and memory: nano has 512MiB, and each next one twice as much, with a vCPU per 2GiB",
 	 ENUM(size, VM_SIZE_NAMES), .in_specs = true, .example = "small"},
 	{"run", "whether the VM should run; if omitted, a new VM starts and an existing VM keeps its setting",

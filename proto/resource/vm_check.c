@@ -4,6 +4,7 @@
 #include "proto/resource/spec.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,11 @@
 static int check_disks(const struct vm_spec *vm, const struct msgpack_object *disks, struct mistake *m)
 {
 	for (size_t i = 0; i < vm->n_disks; i++) {
+		if (!vm->disks[i].size && !vm->disks[i].volume[0] && !vm->disks[i].image[0])
+			return mistake_field(m,
+					     mistake_set(m, unpack_at(disks, i),
+							 "a disk needs the key 'size', or 'volume' or 'image'"),
+					     "size");
 		if (strchr(vm->disks[i].name, '.'))
 			return mistake_set(m, unpack_key(unpack_at(disks, i), "name"),
 					   "invalid disk name '%s': use letters, digits, '_' and '-'",
@@ -153,11 +159,24 @@ int vm_spec_check_hardware(const struct vm_spec *vm, uint32_t vcpus, const struc
 	return check_kept_hardware(vm, root, m);
 }
 
+/* A document with neither memory nor anything to boot is probably a fragment, which would detach all disks. */
+static int check_memory(const struct vm_spec *vm, const struct msgpack_object *root, struct mistake *m)
+{
+	if (vm->memory || vm->size[0] || vm->boot.kernel[0] || vm->container.image[0] || vm->n_disks + vm->n_cdrom > 0)
+		return 0;
+	(void)mistake_set(m, root,
+			  "a VM with nothing to boot needs the key 'memory', or 'size'; to change only some fields of "
+			  "an existing VM, merge the document");
+	return mistake_field(m, -EINVAL, "memory");
+}
+
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct vm_spec *vm = spec;
-	int rc = check_disks(vm, unpack_key(root, "disks"), m);
+	int rc = check_memory(vm, root, m);
 
+	if (rc == 0)
+		rc = check_disks(vm, unpack_key(root, "disks"), m);
 	if (rc == 0)
 		rc = vm_spec_check_hardware(vm, vm_spec_vcpus(vm), root, m);
 	if (rc == 0)

@@ -7,9 +7,10 @@
 #define NAME_FIELD \
 	{"name", "a volume name is unique in the cluster, a disk name within its VM", NAME(name), .required = true, \
 	 .counts = COUNTS_NEVER, .example = "data"}
+#define SIZE_FIELD(...) \
+	{"size", "capacity; can grow while in use, but cannot shrink", SIZE(size), .min = 4096, \
+	 .max = VOLUME_BYTES_MAX, .step = 4096, .example = "4GiB", __VA_ARGS__}
 #define COMMON_FIELDS \
-	{"size", "capacity; can grow while in use, but cannot shrink", SIZE(size), .required = true, \
-	 .instead = "volume", .min = 4096, .max = VOLUME_BYTES_MAX, .step = 4096, .example = "4GiB"}, \
 	{"replicas", "number of nodes that store a copy", U32(replicas), .min = 1, .max = REPLICAS_MAX, .preset = "2"}, \
 	{"nodes", "nodes to pin some or all replicas to; [] means any node", NAMES(nodes), .refers_to = "node", \
 	 .example = "[n1, n2]"}, \
@@ -40,12 +41,14 @@ static const struct field volume_fields[] = {
 	{"kind", "volume", .type = FIELD_KIND, .required = true},
 	NAME_FIELD,
 	PROJECT_FIELD,
+	SIZE_FIELD(.required = true),
 	COMMON_FIELDS,
 };
 const struct kind volume_kind = {"volume", "a volume", "a replicated disk without a VM", FIELDS(volume_fields)};
 
 static const struct field disk_fields[] = {
 	NAME_FIELD,
+	SIZE_FIELD(.default_help = "that of volume or image; else required"),
 	COMMON_FIELDS,
 	{"volume", "existing unattached volume to attach with its data; if omitted, disk NAME uses volume VM.NAME",
 	 NAME(volume), .refers_to = "volume", .counts = COUNTS_NEXT_START, .example = "old.root"},

@@ -4,6 +4,7 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/kinds.h"
 #include "proto/resource/inline_text.h"
+#include "proto/resource/presets.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -110,8 +111,29 @@ static void pack_sources(const struct msgpack_object *params, const struct vm_co
 	pack_end(p);
 }
 
+#define PRESET_ROW(field, value) {field, value},
+
+/* Pack the fields of the preset `windows` that the VM @doc omits. Every scalar may be a text. */
+static void add_windows_fields(const struct msgpack_object *doc, struct pack *p)
+{
+	static const char *const fields[][2] = {PRESET_WINDOWS_FIELDS(PRESET_ROW)};
+	static const char *const sizes[][2] = {{"vcpus", PRESET_WINDOWS_VCPUS}, {"memory", PRESET_WINDOWS_MEMORY}};
+
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
+		const char *bare = fields[i][1] + (fields[i][1][0] == '"');
+		char value[NAME_BYTES_MAX];
+
+		(void)snprintf(value, sizeof value, "%.*s", (int)strcspn(bare, "\""), bare);
+		if (!unpack_key(doc, fields[i][0]))
+			pack_kv_str(p, fields[i][0], value);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(sizes); i++)
+		if (!unpack_key(doc, sizes[i][0]) && !unpack_key(doc, "size"))
+			pack_kv_str(p, sizes[i][0], sizes[i][1]);
+}
+
 /* `where` is the position in the client's file, not a field. */
-static void copy_fields(const struct msgpack_object *doc, struct buf *ret)
+static void copy_fields(const struct msgpack_object *doc, bool is_windows, struct buf *ret)
 {
 	const struct msgpack_object *key, *value, *where = unpack_key(doc, "where");
 	struct pack p = {.out = ret};
@@ -123,6 +145,8 @@ static void copy_fields(const struct msgpack_object *doc, struct buf *ret)
 		pack_copy(&p, key);
 		pack_copy(&p, value);
 	}
+	if (is_windows)
+		add_windows_fields(doc, &p);
 	pack_end(&p);
 }
 
@@ -138,7 +162,7 @@ static int convert(const struct kind *k, const struct msgpack_object *params, co
 	struct unpack u;
 	int rc;
 
-	copy_fields(doc, &fields);
+	copy_fields(doc, k == &vm_kind && unpack_key(params, "preset"), &fields);
 	rc = kind_read(k, kind_open(&u, &fields), RELATIVE, spec, &m);
 	if (rc == 0 && k->check)
 		rc = k->check(spec, u.root, &m);
@@ -157,10 +181,13 @@ int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, s
 {
 	const struct msgpack_object *doc = unpack_at(unpack_key(params, "documents"), i);
 	const struct kind_ops *ops = kind_ops_of(doc, e);
-	char where[PATH_BYTES_MAX + 40];
+	const struct msgpack_object *preset = unpack_key(params, "preset");
+	char where[PATH_BYTES_MAX + 40], word[NAME_BYTES_MAX];
 	int rc = PROTO_E_INVALID;
 
-	if (ops && allow_flat && shape_is_flat(ops->kind, doc)) {
+	if (preset && !(unpack_str(preset, word, sizeof word) && strcmp(word, "windows") == 0))
+		return err_set(e, PROTO_E_INVALID, "apply: preset must be windows");
+	if (ops && allow_flat && !preset && shape_is_flat(ops->kind, doc)) {
 		pack_copy(out, doc);
 		return 0;
 	}

@@ -285,6 +285,25 @@ static int inherit_if_new(const struct apply_places *places, const char *where, 
 	return wrong ? wanted_refuse(e, where, w->name, "volume", wrong) : 0;
 }
 
+/* Returns the size for a @disk that gives none, or 0. An existing volume keeps its own, unless a new image needs more.
+ */
+static uint64_t find_default_size(struct api *api, const struct msgpack_object *disk, const char *volume)
+{
+	uint64_t step = kind_field(&disk_kind, "size")->step, needed, has;
+	struct store_image image;
+	char name[NAME_BYTES_MAX];
+	struct store_volume old;
+
+	if (!unpack_str(unpack_key(disk, "image"), name, sizeof name))
+		return 0;
+	needed = store_image(api->store, name, &image) ? image.size : 1; /* apply_check_image() reports that */
+	needed = (needed + step - 1) / step * step;
+	if (!store_volume(api->store, volume, &old) || old.deleting)
+		return needed;
+	has = old.grow_to ? old.grow_to : old.size;
+	return needed > has && old.image[0] && strcmp(old.image, name) != 0 ? needed : has;
+}
+
 static int read_disk(struct api *api, const struct apply_places *places, const struct msgpack_object *disk,
 		     const char *where, const char *vm, struct wanted *ret, struct err *e)
 {
@@ -305,6 +324,8 @@ static int read_disk(struct api *api, const struct apply_places *places, const s
 		if ((strcmp(own, ret->name) != 0 || !unpack_key(disk, "size")) && !is_recreated(api, disk) &&
 		    apply_find_given(api, places, where, ret->name, &ret->size, e) < 0)
 			return err_detail(e, e->code, DETAIL_REFERENCE);
+	} else if (!unpack_key(disk, "size")) {
+		ret->size = find_default_size(api, disk, ret->name);
 	}
 	if (wanted_read(api, disk, where, ret, e) < 0)
 		return PROTO_E_INVALID;

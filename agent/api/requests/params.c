@@ -163,6 +163,8 @@ const struct param params_apply[] = {
 	 .help = "replace a first disk whose image differs; keep: keep all earlier ones; replace: only the last"},
 	{"leftover_disks", PARAM_STRING, .level = FEATURE_SERVER_RULES,
 	 .help = "if the volume VM.DISK of a new disk exists: refuse, reuse its data, or set-aside a deleted VM's"},
+	{"preset", PARAM_STRING, .level = FEATURE_SERVER_RULES,
+	 .help = "windows: give each VM the hardware, vcpus and memory that Windows needs, where it omits them"},
 	{"digests", PARAM_OBJECT, .help = "the SHA-256 of uploaded kernels and initrds, by path"},
 	{"preconditions", PARAM_ARRAY, .help = "{kind, name, revision} each; revision 0: must not exist"},
 	{LAST_ADMIN},

@@ -60,6 +60,8 @@ func reduceAttachedDisks(actual, state object) {
 		disk := as[object](item)
 		if known := diskIn(state, volumeOf(actual, disk)); known["volume"] != nil {
 			disk = known
+		} else if known != nil && known["size"] == nil {
+			delete(disk, "size") // the cluster has taken it from the image
 		}
 		if disk["volume"] != nil {
 			disks[i] = object{"name": disk["name"], "volume": disk["volume"]}

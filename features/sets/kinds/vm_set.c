@@ -65,6 +65,20 @@ static const char *find_exclusive(const struct vm_spec *vm)
 	return vm->n_passthrough > 0 ? "passthrough" : NULL;
 }
 
+/* A template is stored as it is written, and the previous release has no defaults for these. */
+static int check_sizes(const struct vm_spec *template, const struct msgpack_object *at, struct mistake *m)
+{
+	if (!template->memory && !template->size[0])
+		return mistake_field(m, mistake_set(m, at, "a template needs the key 'memory', or 'size'"), "memory");
+	for (size_t i = 0; i < template->n_disks; i++)
+		if (!template->disks[i].size)
+			return mistake_field(m,
+					     mistake_set(m, unpack_at(unpack_key(at, "disks"), i),
+							 "a disk of a template needs the key 'size'"),
+					     "size");
+	return 0;
+}
+
 static int check_template(const struct vm_set_spec *set, const struct msgpack_object *at, struct mistake *m)
 {
 	const struct vm_spec *template = &set->template;
@@ -91,7 +105,9 @@ static int check_template(const struct vm_set_spec *set, const struct msgpack_ob
 					  "template.labels: the set adds " VM_SET_KIND "; use at most %d others",
 					  LABELS_MAX - 1);
 	member = vm_set_member(set, VM_SET_NUMBER_MAX, 0);
-	rc = vm_spec_check(member, at, m);
+	rc = check_sizes(template, at, m);
+	if (rc == 0)
+		rc = vm_spec_check(member, at, m);
 	free(member);
 	return rc;
 }
