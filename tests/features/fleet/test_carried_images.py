@@ -89,6 +89,20 @@ class Images(test_rollouts.Case):
         self.assertRegex(self.apply(wrong, wait=True, check=False).stderr, "(?i)checksum|sha-?256")
         self.assertEqual(self.shop.vm(1, "till")["state"], "running")
 
+    def test_a_vm_that_the_site_has_deleted_does_not_get_its_old_disks(self):
+        self.apply(self.version(1), wait=True)
+        first = self.volumes()
+        self.shop.command(1, "vm", "rm", "till", "--wait")
+        refused = self.apply(self.version(2, restart=True), wait=True, check=False)
+        self.assertRegex(refused.stderr, "data of a deleted VM.*kedge volume set-aside")
+        self.assertEqual((self.shop.vm(1, "till"), self.volumes()), (None, first))
+        for name in first:
+            self.shop.command(1, "volume", "set-aside", name)
+        self.c.command(1, "fleet", "retry", "r", "a")
+        self.wait_rollout(name="r", state="complete")
+        self.assertEqual({name: self.volumes()[name + "-old1"] for name in first}, first)
+        self.assertEqual(self.shop.vm(1, "till")["state"], "running")
+
 
 if __name__ == "__main__":
     harness.main()
