@@ -177,7 +177,6 @@ MESSAGE_SEARCHES = {
     "agent/node/node_power_off.c": (["REASON_"], STORED_REASON),
     "store/database/session.c": ([" since revision "], "an answer that an earlier level has stored without a code"),
     "features/fleet/hub_rollouts.c": (["FLEET_VALUE_MISSING"], EARLIER_RELEASE),
-    "features/web/ui/src/pages/vms.ts": (["the program "], EARLIER_RELEASE),
     "cli/imports/import_volume.c": (['": "', "<import>:", "error while reading"], OWN_PREFIX + ", or is qemu-img's"),
     "cli/objects/set.c": (['": "', "LABEL"], OWN_PREFIX),
     "volume/engine/engine_volume.c": (["open replica"], OWN_PREFIX),

@@ -14,7 +14,7 @@ import { query } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
 import { taskButton } from './tasks';
-import { Action, ClusterNode, Doc, Job, Kind, Parameter, Plan, Schema, Vm, Volume } from './types';
+import { Action, ClusterNode, DirectoryUserStatus, Doc, FleetRolloutStatus, Job, Kind, Parameter, Plan, Schema, UserStatus, Vm, VmSetStatus, Volume } from './types';
 import { changeButton, note } from './widgets';
 import { TaskId } from './wizards';
 
@@ -156,21 +156,21 @@ const WORDINGS: Record<string, Wording> = {
   'user.token': { label: 'Create token', isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
   'user.password': { label: 'Set password' },
   'user.reset_totp': {
-    label: 'Reset two-factor login', isDestructive: true, applies: (user: { status?: Doc }) => !!user.status?.totp,
+    label: 'Reset two-factor login', isDestructive: true, applies: (user: { status?: UserStatus }) => !!user.status?.totp,
     text: 'Use this if the user has lost the device. The user’s sessions end, and the password alone is enough to enrol again.',
   },
   'user.unlock': {
-    applies: (user: { status?: Doc }) => ['locked', 'inactive'].includes(String(user.status?.state)),
+    applies: (user: { status?: UserStatus }) => ['locked', 'inactive'].includes(String(user.status?.state)),
     text: 'The user can log in again with the present password.',
   },
   'directory-user.reset': {
     label: 'Reset two-factor login', isDestructive: true,
     text: 'Use this if the user has lost the device. The user’s sessions end, and the password alone is enough to enrol again.',
   },
-  'directory-user.unlock': { applies: (user: { status?: Doc }) => user.status?.state === 'locked', text: 'The user can try codes again.' },
+  'directory-user.unlock': { applies: (user: { status?: DirectoryUserStatus }) => user.status?.state === 'locked', text: 'The user can try codes again.' },
   'fleet-site.token': { label: 'Create token', text: 'The site enrols with this token, once.' },
   'fleet-rollout.approve': {
-    label: 'Approve', applies: (rollout: { status?: Doc }) => !!rollout.status?.awaits_approval,
+    label: 'Approve', applies: (rollout: { status?: FleetRolloutStatus }) => !!rollout.status?.awaits_approval,
     text: 'The next ring gets the present documents.',
   },
   'fleet-rollout.retry': { label: 'Retry at a site', text: 'The site applies the documents again, which also corrects drift.' },
@@ -178,7 +178,7 @@ const WORDINGS: Record<string, Wording> = {
   'patch-plan.cancel': { label: 'Cancel run', text: 'The run stops, or its failure is dismissed. An installation that has begun still finishes.' },
   'vm-set.drained': {
     label: 'Confirm drain', isDestructive: true, text: 'The set removes the member without waiting any longer for its drain.',
-    applies: (set: { status?: Doc }) => (set.status?.members as Doc[] | undefined)?.some(member => member.awaits_drain) ?? false,
+    applies: (set: { status?: VmSetStatus }) => set.status?.members?.some(member => member.awaits_drain) ?? false,
   },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
   'backup-target.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
@@ -309,7 +309,7 @@ export function canWrite(kind: string): boolean {
 
 /** What deleting the object would cause. */
 export function impactOf(kind: string, name: string, maxAgeMs = 3000): Plan | undefined {
-  return query(`impact ${kind} ${name}`, maxAgeMs, () => rpc<Plan>('resource.impact', { kind, name }).catch(
+  return query(`impact ${kind} ${name}`, maxAgeMs, () => rpc('resource.impact', { kind, name }).catch(
     (error): Plan => ({ effects: [{ effect: 'blocked', kind, name, text: `cannot be deleted now: ${messageOf(error)}` }] })), 0).data;
 }
 

@@ -13,14 +13,12 @@ import { effectsView, unseenWarnings } from './outcome';
 import { askFor, Fields, Operation } from './prompt';
 import { reload } from './query';
 import { invalidate } from './state';
-import { Change, Doc, Kind, Plan, Resource, Schema } from './types';
+import { Changes, Doc, Kind, Resource, Schema } from './types';
 
 const ATTEMPTS = 3;
 
 /** An object as the user sees it. `spec` is a draft. */
 export interface Subject { kind: Kind; name: string; uid: Resource['uid']; spec: Doc }
-
-type Preview = Plan & { changes: Change[] };
 
 interface Amendment extends Pick<Operation, 'title' | 'fields' | 'required' | 'initial' | 'isDestructive'> {
   confirm?: string;
@@ -34,8 +32,8 @@ export function subjectOf(kind: Kind, { name, uid, spec }: Resource): Subject {
 }
 
 /** Returns the dry run if `accepts` declines it, and nothing once the change is applied. */
-export async function save({ kind, name, uid, spec }: Subject, fields: Doc, accepts: (plan: Preview) => boolean,
-                           isQuiet = false): Promise<Preview | undefined> {
+export async function save({ kind, name, uid, spec }: Subject, fields: Doc, accepts: (plan: Changes) => boolean,
+                           isQuiet = false): Promise<Changes | undefined> {
   const url = path(kind.path, name);
   for (let attempt = 1; ; attempt++) {
     const { text, etag } = await send('GET', url);
@@ -48,9 +46,9 @@ export async function save({ kind, name, uid, spec }: Subject, fields: Doc, acce
     }
     const options = { json: merged, headers: etag ? { 'If-Match': etag } : undefined };
     try {
-      const plan = await call<Preview>('PUT', `${url}?dry_run=true`, options);
+      const plan = await call<Changes>('PUT', `${url}?dry_run=true`, options);
       if (!accepts(plan)) return plan;
-      for (const text of unseenWarnings(await call<Plan>('PUT', url, options), plan)) toast(text, true);
+      for (const text of unseenWarnings(await call<Changes>('PUT', url, options), plan)) toast(text, true);
       await reload(kind, name); // the next dialog starts from it
       invalidate();
       if (!isQuiet) toast(`Updated ${words(kind.kind)} ${name}`, false, url);
@@ -61,13 +59,13 @@ export async function save({ kind, name, uid, spec }: Subject, fields: Doc, acce
   }
 }
 
-function consequencesOf({ effects = [], warning, changes }: Preview): string[] {
+function consequencesOf({ effects = [], warning, changes }: Changes): string[] {
   return [...effects.map(({ effect, kind, name }) => `${effect} ${kind} ${name}`), ...warning ? ['warning'] : [],
     ...changes.flatMap(({ taken = [] }) => taken.map(({ volume }) => `reuse ${volume}`))];
 }
 
 export function amend(subject: Subject, amendment: Amendment): void {
-  let shown: Preview | undefined, previewed = fingerprint({}), isCurrent = false;
+  let shown: Changes | undefined, previewed = fingerprint({}), isCurrent = false;
   askFor({
     ...amendment,
     confirm: () => isCurrent && amendment.fields ? 'Apply' : amendment.confirm ?? 'Save',

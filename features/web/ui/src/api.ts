@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests to the REST API of the node that served the page.
 import { progressText, withoutHint } from './format';
-import { Doc } from './types';
+import { Doc, MethodName, Results } from './types';
 
 const TIMEOUT_MS = 30e3;
 const ELECTION_MS = 15e3;
@@ -174,8 +174,10 @@ export async function call<T = Doc>(method: string, url: string, options?: Optio
   return JSON.parse((await send(method, url, options)).text || '{}') as T;
 }
 
-export function rpc<T = Doc>(method: string, json: Doc = {}): Promise<T> {
-  return call<T>('POST', path('rpc', method), { json });
+export function rpc<M extends MethodName>(method: M, json?: Doc, options?: Options): Promise<Results[M]>;
+export function rpc<T = never>(method: [T] extends [never] ? never : string, json?: Doc): Promise<T>; // for pages/stacks.ts
+export function rpc<M extends MethodName>(method: M, json: Doc = {}, options?: Options): Promise<Results[M]> {
+  return call('POST', path('rpc', method), { ...options, json });
 }
 
 /** Uses XMLHttpRequest because fetch() reports no upload progress. Resolves to undefined if `signal` cancelled it. */

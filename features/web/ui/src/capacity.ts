@@ -14,20 +14,20 @@ const HIGH = 0.9;
 
 /** `used` is undefined until a node has reported it. */
 interface Amounts { used?: number; reserved: number; total: number }
-interface Pool { node: string; reserved_bytes: number; size_bytes: number | null; used_bytes: number | null }
 
 /** The status has only the default pool, and its total lacks a margin that its free space includes. It serves until the pools are known. */
-function storageOf({ name, disk_room_bytes: room, disk_free_bytes: free, disk_promised_bytes: promised }: ClusterNode): Amounts {
-  const all = query('pool.list', 5000, () => read<{ pools: Pool[] }>('pool.list')).data?.pools ?? [], own = all.filter(pool => pool.node === name);
+function storageOf({ name, disk_room_bytes: room = 0, disk_free_bytes: free = 0, disk_promised_bytes: promised = 0 }: ClusterNode): Amounts {
+  const all = query('pool.list', 5000, () => read('pool.list')).data?.pools ?? [], own = all.filter(pool => pool.node === name);
   if (own.every(pool => pool.size_bytes === null)) return { used: Math.max(0, room - free), reserved: promised, total: room };
   return { used: sum(own, pool => pool.used_bytes ?? 0), reserved: sum(own, pool => pool.reserved_bytes), total: sum(own, pool => pool.size_bytes ?? 0) };
 }
 
 function amountsOfNode(measure: Measure, node: ClusterNode, { vms }: Status): Amounts {
   const load = top('node')?.nodes.find(({ name }) => name === node.name);
+  const { memory_bytes: memory = 0, memory_free_bytes: free = 0, cpus = 0 } = node;
   if (measure === 'Storage') return storageOf(node);
-  if (measure === 'Memory') return { used: load?.memory_used_bytes ?? undefined, reserved: node.memory_bytes - node.memory_free_bytes, total: node.memory_bytes };
-  return { used: typeof load?.cpu === 'number' ? load.cpu * node.cpus : undefined, reserved: sum(vms, vm => vm.node === node.name ? vm.vcpus : 0), total: node.cpus };
+  if (measure === 'Memory') return { used: load?.memory_used_bytes ?? undefined, reserved: memory - free, total: memory };
+  return { used: typeof load?.cpu === 'number' ? load.cpu * cpus : undefined, reserved: sum(vms, vm => vm.node === node.name ? vm.vcpus : 0), total: cpus };
 }
 
 /** Nodes that are off, and witnesses, have no capacity. */

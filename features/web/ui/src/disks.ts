@@ -7,13 +7,8 @@ import { bytes, capitalize } from './format';
 import { query } from './query';
 import { hasRole, invalidate } from './state';
 import { table } from './table';
+import { NodeDisks } from './types';
 import { badge, card, changeButton, facts, loaded, note, Tone } from './widgets';
-
-interface Device {
-  name: string; model: string | null; serial: string | null; has_volumes: boolean; has_state: boolean; health: string;
-  problem: string | null; temperature_celsius: number | null; wear_percent: number | null; health_age_sec?: number | null;
-}
-interface Report { errors: number; is_failing: boolean; unchecked_bytes: number; is_smart_stale: boolean; devices: Device[] }
 
 const TONES: Record<string, Tone> = { ok: 'good', unknown: 'off', warning: 'warn', degraded: 'warn' };
 
@@ -25,7 +20,7 @@ export function clearErrorsButton(node: string): Child {
   }), { class: 'small' });
 }
 
-function reportView({ errors, is_failing, unchecked_bytes, is_smart_stale, devices }: Report): Child {
+function reportView({ errors, is_failing, unchecked_bytes, is_smart_stale, devices }: NodeDisks): Child {
   return [
     is_smart_stale && note('warn', 'The SMART data is outdated.'),
     h('div.spread', {}, facts([
@@ -49,6 +44,6 @@ function reportView({ errors, is_failing, unchecked_bytes, is_smart_stale, devic
 }
 
 export function disksCard(node: string): Child {
-  const report = query(`node.disks ${node}`, 5000, () => rpc<Report>('node.disks', { node }));
+  const report = query(`node.disks ${node}`, 5000, () => rpc('node.disks', { node }));
   return card('Disks', !!report.data?.errors && clearErrorsButton(node), loaded(report, reportView));
 }

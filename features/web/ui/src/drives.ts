@@ -10,7 +10,7 @@ import { askFor, checkConfirmation, confirmationField } from './prompt';
 import { query, Query } from './query';
 import { hasRole, invalidate } from './state';
 import { table } from './table';
-import { Doc } from './types';
+import { BlockDevice, BlockDeviceList, DiskChange, Doc, DryRun, Effect, MethodOf, Previewable } from './types';
 import { card, changeButton, facts, loaded, note, soft } from './widgets';
 
 const POLL_MS = 1000;
@@ -18,36 +18,28 @@ const LIST_MS = 15e3;
 const PLAN_MS = 3600e3;
 const POOL_LABEL = 'kedge-pool';
 
-interface Drive {
-  id: string; name: string; parent: string | null; size_bytes: number; model: string | null; serial: string | null;
-  content: string | null; label: string | null; use: string | null;
-}
-interface Change { pool: string; disk: string; state: 'running' | 'done' | 'failed'; error: string | null }
-interface Listing { disks: Drive[]; change: Change | null }
-interface Plan { effects: { kind: string; name: string; text: string }[] }
-
 let changes = 0, dialogs = 0;
 
-function list(node: string): Promise<Listing> {
-  return rpc<Listing>('node.block_devices', { node });
+function list(node: string): Promise<BlockDeviceList> {
+  return rpc('node.block_devices', { node });
 }
 
-function planOf(method: string, params: Doc): Query<Plan> {
-  return query(`${method} ${dialogs} ${JSON.stringify(params)}`, PLAN_MS, () => rpc<Plan>(`dry_run.${method}`, params), 0);
+function planOf(method: Previewable, params: Doc): Query<DryRun> {
+  return query(`${method} ${dialogs} ${JSON.stringify(params)}`, PLAN_MS, () => rpc(`dry_run.${method}`, params), 0);
 }
 
-function effectList(effects: Plan['effects']): Child {
+function effectList(effects: Effect[]): Child {
   return h('ul', {}, effects.map(({ kind, name, text }) => h('li', {}, `${capitalize(kind)} ${name} ${text}.`)));
 }
 
-function identity({ name, size_bytes, model, serial }: Drive): Child {
+function identity({ name, size_bytes, model, serial }: BlockDevice): Child {
   return facts([['Device', name], ['Size', bytes(size_bytes)], ['Model', model], ['Serial', serial]]);
 }
 
 /** Returns the pool's name when it is mounted. */
-async function change(method: string, params: Doc & { node: string; disk: string }): Promise<string> {
+async function change(method: MethodOf<DiskChange>, params: Doc & { node: string; disk: string }): Promise<string> {
   try {
-    let last: Change | null = await rpc<Change>(method, params);
+    let last: DiskChange | null = await rpc(method, params);
     changes++;
     while (last?.disk === params.disk && last.state === 'running') {
       await new Promise(resolve => setTimeout(resolve, POLL_MS));
@@ -62,17 +54,17 @@ async function change(method: string, params: Doc & { node: string; disk: string
   }
 }
 
-function createPool(node: string, drive: Drive, erase: boolean): void {
+function createPool(node: string, drive: BlockDevice, erase: boolean): void {
   const own = pools().filter(pool => pool.node === node).map(pool => pool.name);
   const missing = pools().find(pool => !own.includes(pool.name))?.name;
   const params = (values: Doc) => ({ node, disk: drive.id, erase, filesystem: values.filesystem });
-  const plan = (values: Doc): Query<Plan> => planOf('node.create_pool', { ...params(values), pool: drive.id });
+  const plan = (values: Doc): Query<DryRun> => planOf('node.create_pool', { ...params(values), pool: drive.id });
   dialogs++;
   askFor({
     title: `Create a pool on ${drive.name} of ${node}`, confirm: erase ? 'Erase and create' : 'Create pool', isDestructive: erase,
     required: ['pool'], initial: missing ? { pool: missing } : {},
     // The last effect is the formatting.
-    text: values => [identity(drive), loaded(plan(values), ({ effects }) => effects.length > 1
+    text: values => [identity(drive), loaded(plan(values), ({ effects = [] }) => effects.length > 1
       ? [note('warn', 'Everything on this disk is erased. This cannot be undone.'), effectList(effects.slice(0, -1))]
       : h('p', {}, 'The disk is blank. It is formatted, and mounted now and at each boot.'))],
     fields: () => ({
@@ -87,18 +79,18 @@ function createPool(node: string, drive: Drive, erase: boolean): void {
   });
 }
 
-function importPool(node: string, drive: Drive): void {
+function importPool(node: string, drive: BlockDevice): void {
   const params = { node, disk: drive.id };
   dialogs++;
   ask({
     title: `Import the pool on ${drive.name} of ${node}`, confirm: 'Import pool',
-    body: () => [identity(drive), loaded(planOf('node.mount_pool', params), ({ effects }) => [effectList(effects), effects.length > 1 &&
+    body: () => [identity(drive), loaded(planOf('node.mount_pool', params), ({ effects = [] }) => [effectList(effects), effects.length > 1 &&
       h('p', {}, 'The replicas of a removed node return to their volumes. Others then appear as unused files, which you can import.')])],
     submit: async () => toast(`Mounted pool ${await change('node.mount_pool', params)} on ${node}`),
   });
 }
 
-function actions(node: string, drive: Drive, all: Drive[]): Child {
+function actions(node: string, drive: BlockDevice, all: BlockDevice[]): Child {
   const isBlank = !drive.content && !all.some(other => other.parent === drive.name), small = { class: 'small' };
   return hasRole('admin') && !drive.use && [
     ['xfs', 'ext4'].includes(drive.content ?? '') && changeButton('Import pool', () => importPool(node, drive), small), ' ',
@@ -106,7 +98,7 @@ function actions(node: string, drive: Drive, all: Drive[]): Child {
   ];
 }
 
-function contentOf({ content, label, use, parent }: Drive): Child {
+function contentOf({ content, label, use, parent }: BlockDevice): Child {
   if (use) return soft(capitalize(use));
   if (label === POOL_LABEL) return `A pool (${content})`;
   return content ? `${content}${label ? ` “${label}”` : ''}` : parent ? 'Unknown' : 'Blank';

@@ -14,7 +14,7 @@ import { effectsView, unseenWarnings } from './outcome';
 import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
 import { invalidate, obstacle } from './state';
-import { Change, Doc, Kind, Plan, Resource } from './types';
+import { Change, Changes, Doc, Kind, Plan, Resource } from './types';
 import { badge, button, changeButton, empty, note, segmented } from './widgets';
 
 const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start' };
@@ -231,10 +231,10 @@ export class Editor {
   }
 
   /** Only this route accepts files. It applies any documents, so a dry run must first tell which object a text defines. */
-  private async submitWithFiles(isDryRun: boolean): Promise<{ changes: Change[] }> {
+  private async submitWithFiles(isDryRun: boolean): Promise<Changes> {
     const { kind } = this.kind, revision = this.stored ? this.stored.revision : 0;
     const request = { documents: this.isYamlEdited() ? this.yaml : [this.document()], files: { ...this.files } };
-    const apply = (options: Doc): Promise<{ changes: Change[] }> => call('POST', path('apply'), { json: { ...request, ...options } });
+    const apply = (options: Doc): Promise<Changes> => call('POST', path('apply'), { json: { ...request, ...options } });
     const [object, ...others] = typeof request.documents === 'string' ? (await apply({ dry_run: true })).changes : request.documents;
     if (!object || others.length > 0 || object.kind !== kind || object.name !== (this.name ?? object.name)) {
       throw new Error(`The text must define only ${this.name ? `the ${words(kind)} ${this.name}` : `one ${words(kind)}`}. For other objects, use Apply YAML.`);
@@ -242,7 +242,7 @@ export class Editor {
     return apply({ preconditions: revision === null ? undefined : [{ kind, name: object.name, revision }], dry_run: isDryRun });
   }
 
-  private submit(isDryRun: boolean): Promise<{ changes: Change[] }> {
+  private submit(isDryRun: boolean): Promise<Changes> {
     if (Object.keys(this.files).length > 0) return this.submitWithFiles(isDryRun);
     const json = this.document();
     const url = (this.name ? path(this.kind.path, this.name) : path(this.kind.path)) + (isDryRun ? '?dry_run=true' : '');

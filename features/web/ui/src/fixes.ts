@@ -8,22 +8,21 @@ import { count } from './format';
 import { effectsView } from './outcome';
 import { read } from './query';
 import { invalidate } from './state';
-import { Change, Doc, Plan } from './types';
+import { Changes, PolicyFix } from './types';
 import { note } from './widgets';
 
-type Preview = Plan & { changes: Change[] };
-interface Fix { object: { kind: string; name: string; revision: number }; note: string | null; document?: Doc; plan?: Preview }
+type Fix = PolicyFix & { plan?: Changes };
 
-function submit({ object, document = {} }: Fix, isDryRun: boolean): Promise<Preview> {
+function submit({ object, document = {} }: Fix, isDryRun: boolean): Promise<Changes> {
   return rpc('resource.apply', { documents: [document], preconditions: [object], dry_run: isDryRun });
 }
 
 async function planFixes(after = ''): Promise<Fix[]> {
-  const { fixes, next } = await read<{ fixes: Fix[]; next: string | null }>('compliance.fixes', { after });
+  const page = await read('compliance.fixes', { after }), fixes: Fix[] = page.fixes;
   for (const fix of fixes.filter(({ document }) => document)) {
     await submit(fix, true).then(plan => { fix.plan = plan; }, error => { fix.note = messageOf(error); });
   }
-  return next ? [...fixes, ...await planFixes(next)] : fixes;
+  return page.next ? [...fixes, ...await planFixes(page.next)] : fixes;
 }
 
 function review(fixes: Fix[]): void {

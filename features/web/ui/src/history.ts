@@ -9,7 +9,7 @@ import { groupBy, sum, title } from './format';
 import { formatOf, outlines, plot, scaleOf, timeTicks } from './plot';
 import { Query, query, resource } from './query';
 import { kindNamed, state } from './state';
-import { Doc, History, Series } from './types';
+import { Doc, HistorySeries, MetricsHistory } from './types';
 import { card, changeButton, empty, loaded, soft } from './widgets';
 
 /** Series that share a chart have the same name without this. */
@@ -36,12 +36,12 @@ let pointer: number | undefined;
 /** Where a drag began. */
 let anchor: number | undefined;
 
-function known(values: Series['values']): number[] {
+function known(values: HistorySeries['values']): number[] {
   return values.filter((value): value is number => value !== null);
 }
 
 /** Hours that an earlier release has recorded have no peak. */
-function peaksOf({ name, values, peaks }: Series): Series['values'] {
+function peaksOf({ name, values, peaks }: HistorySeries): HistorySeries['values'] {
   return FLOORS.includes(name) ? values : values.map((value, i) => value === null ? null : Math.max(value, peaks?.[i] ?? 0));
 }
 
@@ -53,7 +53,7 @@ function capacityOf(kind: string, name: string, group: string): number {
 }
 
 /** Of the whole range, or of the point `at`. */
-function readings(kind: string, series: Series, i: number, at: number | undefined): VNode {
+function readings(kind: string, series: HistorySeries, i: number, at: number | undefined): VNode {
   const text = (value: number | null | undefined): Child => h('b', {}, typeof value === 'number' ? formatOf(series.unit)(value) : '–');
   const values = known(series.values), part = series.node ?? PARTS[`${kind} ${series.name}`] ?? PARTS[series.name], isFloor = FLOORS.includes(series.name);
   const items: [string, number | null | undefined][] = at === undefined
@@ -86,7 +86,7 @@ function gestures(width: number, timeAt: (i: number) => number): Props {
   };
 }
 
-function chart(kind: string, group: string, series: Series[], history: History, capacity: number, marks: number[], disk = ''): VNode {
+function chart(kind: string, group: string, series: HistorySeries[], history: MetricsHistory, capacity: number, marks: number[], disk = ''): VNode {
   const unit = series[0]?.unit ?? '', width = Math.max(1, (series[0]?.values.length ?? 0) - 1);
   const heading = kind === 'vm' && series.every(one => one.name === 'memory') ? 'Memory with overhead' : TITLES[group] ?? title(group);
   const peak = Math.max(0, ...series.flatMap(one => known(peaksOf(one)))), scale = capacity && peak <= capacity ? capacity : scaleOf(peak, unit);
@@ -125,15 +125,15 @@ function balloonOffer(name: string): Child {
   }), { class: 'small' }));
 }
 
-function historyOf(kind: string, name: string): Query<History> {
+function historyOf(kind: string, name: string): Query<MetricsHistory> {
   const range = chartRange();
   return query(`history ${kind} ${name} ${range.range_sec} ${range.end}`, range.range_sec > 3600 || range.end ? 60e3 : 5000,
-    () => rpc<History>('metrics.history', { kind, name, ...range }));
+    () => rpc('metrics.history', { kind, name, ...range }));
 }
 
 /** The series that have something to show. A missing wait is 0 where the object was measured. */
-function measuredIn({ series }: History): Series[] {
-  const filled = (one: Series): Series => ({ ...one, values: one.values.map((value, i) => value ?? (series[0]?.values[i] === null ? null : 0)) });
+function measuredIn({ series }: MetricsHistory): HistorySeries[] {
+  const filled = (one: HistorySeries): HistorySeries => ({ ...one, values: one.values.map((value, i) => value ?? (series[0]?.values[i] === null ? null : 0)) });
   return series.filter(one => known(one.values).some(value => value > 0 || !one.name.endsWith('_throttled')))
     .map(one => WAITS.test(one.name) ? filled(one) : one);
 }

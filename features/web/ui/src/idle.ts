@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tells the server when the user does something. No other request restarts the session's idle timeout.
-import { call, path } from './api';
+import { rpc } from './api';
 import { state } from './state';
 
 const REPORTS_PER_TIMEOUT = 10;
@@ -12,7 +12,7 @@ function report(event: Event): void {
   const seconds = state.session?.idle_timeout_sec;
   if (!seconds || !event.isTrusted || performance.now() < reportedAt + Math.min(seconds * 1000 / REPORTS_PER_TIMEOUT, PAUSE_MAX_MS)) return;
   reportedAt = performance.now();
-  call('POST', path('rpc', 'user.activity'), { json: {}, isUnrepeatable: true, isForHub: true }).catch(() => {}); // the next input retries
+  rpc('user.activity', {}, { isUnrepeatable: true, isForHub: true }).catch(() => {}); // the next input retries
 }
 
 /** Captures the events, because consoles stop them. */

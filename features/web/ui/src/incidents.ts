@@ -4,35 +4,18 @@ import { Child, h } from './dom';
 import { age, availabilityText, capitalize, span } from './format';
 import { query, Query, read } from './query';
 import { href } from './route';
-import { Doc, Vm } from './types';
+import { AvailabilityReport, Doc, Incident, IncidentList, IncidentNote, Vm } from './types';
 import { badge, card, empty, loaded, soft, time } from './widgets';
 
 export const REFRESH_MS = 10e3;
 const PER_VM = 100;
 
-export interface IncidentNote { text: string; by: string | null; window: string | null }
-export interface Incident {
-  id: number; planned: boolean; title: string; advice: string | null; start: string; end: string | null; duration_ms: number; vms: string[];
-  severity?: string | null; note?: IncidentNote | null; can_be_annotated?: boolean;
-}
-export interface Incidents { incidents: Incident[]; more: boolean }
-
-/** One VM in one month. `availability` is in percent. */
-export interface Account {
-  vm: string; uuid: string; project: string; deleted: boolean; month: string; availability: number; meets_target: boolean;
-  interruptions: number; downtime_sec: number; expected_sec: number; planned_sec: number; stopped_sec: number;
-  marked_planned_sec?: number; notes?: { incident: number; planned: boolean; duration_sec: number; note: IncidentNote }[];
-}
-export interface Availability { target: number; rows: Account[] }
-
-interface Boot { booted?: string | null; last_restart?: { time: string; text: string } | null }
-
-function incidents(parameters: Doc): Query<Incidents> {
-  return query(`incident.list ${JSON.stringify(parameters)}`, REFRESH_MS, () => read<Incidents>('incident.list', parameters));
+function incidents(parameters: Doc): Query<IncidentList> {
+  return query(`incident.list ${JSON.stringify(parameters)}`, REFRESH_MS, () => read('incident.list', parameters));
 }
 
-export function availability(parameters: Doc): Query<Availability> {
-  return query(`availability.report ${JSON.stringify(parameters)}`, REFRESH_MS, () => read<Availability>('availability.report', parameters));
+export function availability(parameters: Doc): Query<AvailabilityReport> {
+  return query(`availability.report ${JSON.stringify(parameters)}`, REFRESH_MS, () => read('availability.report', parameters));
 }
 
 export function titleOf({ title }: Incident): string {
@@ -75,7 +58,7 @@ export function incidentTimes(vm: string): string[] {
 }
 
 export function uptimeFacts({ name, state }: Vm): [string, Child][] {
-  const boot = query(`vm.show ${name}`, REFRESH_MS, () => read<{ vm: Boot }>('vm.show', { name })).data?.vm;
+  const boot = query(`vm.show ${name}`, REFRESH_MS, () => read('vm.show', { name })).data?.vm;
   const report = availability({ vm: name }).data, latest = report?.rows[0], restart = boot?.last_restart;
   return [
     ['Uptime', state === 'running' && boot?.booted && age(boot.booted)],

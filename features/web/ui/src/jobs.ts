@@ -7,7 +7,7 @@ import { Child, h, VNode } from './dom';
 import { bytes, capitalize, duration, percent, title, withLocalTimes } from './format';
 import { invalidate, state } from './state';
 import { table } from './table';
-import { Doc, Job } from './types';
+import { Doc, Job, JobMethod, Task } from './types';
 import { badge, link, meter, soft, time, Tone, withCode } from './widgets';
 
 const POLL_MIN_MS = 250, POLL_MAX_MS = 2000;
@@ -20,7 +20,7 @@ const TITLES: Record<string, string> = {
   'system-disk': 'New system disk',
 };
 
-export function isActive(job: Job): boolean {
+export function isActive(job: Task): boolean {
   return !(job.state in TONES);
 }
 
@@ -29,7 +29,7 @@ async function endOf(id: string): Promise<Job> {
   for (let delay = POLL_MIN_MS; ; delay = Math.min(1.5 * delay, POLL_MAX_MS)) {
     await new Promise(resolve => setTimeout(resolve, delay));
     try {
-      const { job } = await rpc<{ job: Job }>('job.show', { name: id });
+      const { job } = await rpc('job.show', { name: id });
       if (!isActive(job)) return job;
     } catch (error) {
       if (!(error instanceof ApiError) || (error.status > 0 && error.status < 500)) throw error;
@@ -38,9 +38,9 @@ async function endOf(id: string): Promise<Job> {
 }
 
 /** Resolves once the job exists. Its outcome is reported on whichever page is shown by then. */
-export async function runJob(what: string, method: string, parameters: Doc): Promise<void> {
+export async function runJob(what: string, method: JobMethod, parameters: Doc): Promise<void> {
   const report = (text: string, isError = false): void => toast(what + text, isError, what);
-  const { id } = await rpc<{ id: string }>(method, parameters);
+  const { id = '' } = await rpc(method, parameters);
   invalidate();
   report(' started');
   endOf(id).then(
@@ -54,25 +54,25 @@ export function progress(done: number, total: number): VNode {
   return h('span.usage', {}, meter(done, total, 'Progress', 1), h('span', {}, `${percent(done / total)} of ${bytes(total)}`));
 }
 
-export function jobTitle({ kind }: Job): string {
+export function jobTitle({ kind }: Task): string {
   return TITLES[kind] ?? title(kind.replace('.', ' '));
 }
 
-export function jobName(job: Job): Child {
+export function jobName(job: Task): Child {
   const isVm = state.status?.vms.some(vm => vm.name === job.object);
   return [jobTitle(job), ' ', h('b', {}, isVm ? link('vm', job.object) : job.object)];
 }
 
-export function jobBadge(job: Job): VNode {
+export function jobBadge(job: Task): VNode {
   return badge(TONES[job.state] ?? 'busy', job.state);
 }
 
 /** How far it is, if that is known. */
-export function ratioOf({ done_bytes: done = 0, total_bytes: total, percent: share }: Job): number | undefined {
+export function ratioOf({ done_bytes: done = 0, total_bytes: total, percent: share }: Task): number | undefined {
   return total ? done / total : share && share / 100;
 }
 
-export function jobDetail(job: Job): Child {
+export function jobDetail(job: Task): Child {
   if (job.percent !== undefined) return h('span.usage', {}, soft(job.summary), meter(job.percent, 100, 'Progress', 1), `${job.percent}%`);
   if (job.waiting) return withCode(capitalize(job.waiting));
   if (job.state === 'running' && job.done_bytes !== undefined) {
@@ -83,11 +83,12 @@ export function jobDetail(job: Job): Child {
   return withCode(withLocalTimes(job.attempt > 1 || isActive(job) ? `Attempt ${job.attempt}: ${job.error}` : capitalize(job.error)));
 }
 
-function elapsed(job: Job): number {
-  return Math.max(0, (isActive(job) ? Date.now() : Date.parse(job.updated)) - Date.parse(job.created));
+function elapsed(job: Task): number {
+  const end = isActive(job) || !job.updated ? Date.now() : Date.parse(job.updated);
+  return job.created ? Math.max(0, end - Date.parse(job.created)) : 0;
 }
 
-export function taskTable(id: string, rows: Job[], hasFilter = false): Child {
+export function taskTable(id: string, rows: Task[], hasFilter = false): Child {
   return table({
     id, rows, hasFilter, key: job => job.id ?? `${job.object} ${job.summary} ${job.created}`, empty: 'No tasks. Backups, migrations and downloads appear here.',
     columns: [
@@ -95,7 +96,7 @@ export function taskTable(id: string, rows: Job[], hasFilter = false): Child {
       { title: 'State', cell: jobBadge, value: job => job.state },
       { title: 'Details', cell: jobDetail, value: job => job.error ?? job.summary, class: 'text long' },
       { title: 'Node', cell: job => link('node', job.node), value: job => job.node ?? '', class: 'wide' },
-      { title: 'Started', cell: job => [time(job.created), job.actor && soft(` by ${job.actor}`)], value: job => `${job.created} ${job.actor ?? ''}`, class: 'long' },
+      { title: 'Started', cell: job => [job.created && time(job.created), job.actor && soft(` by ${job.actor}`)], value: job => `${job.created} ${job.actor ?? ''}`, class: 'long' },
       { title: 'Duration', cell: job => duration(elapsed(job)), value: elapsed, class: 'number wide' },
       { title: '', cell: job => job.id && actionButtons('job', [{ ...job, name: job.id }]), class: 'number' },
     ],
@@ -103,6 +104,6 @@ export function taskTable(id: string, rows: Job[], hasFilter = false): Child {
 }
 
 /** Newest first. */
-export function jobTable(id: string, rows: Job[]): Child {
+export function jobTable(id: string, rows: Task[]): Child {
   return taskTable(id, [...rows].reverse());
 }

@@ -5,7 +5,7 @@ import { ApiError, rpc } from './api';
 import { Child, h } from './dom';
 import { isOff } from './health';
 import { query } from './query';
-import { ClusterNode, Status, Vm } from './types';
+import { ClusterNode, ConsoleOutput, Status, Vm } from './types';
 import { card, copyButton, empty, loaded, soft } from './widgets';
 
 const POLL_MS = 1000;
@@ -13,16 +13,15 @@ const CHARACTERS_MAX = 256 << 10;
 const PIECES_MAX = 64; // per poll, so that a guest that never pauses is shown too
 const CONTROLS = /\x1b\[[0-?]*[ -/]*[@-~]|[\0-\x08\x0b-\x1f\x7f]/g;
 
-interface Piece { after: number; modified_ms: number; data: string }
 interface Output { node: ClusterNode; after: number; modified: number; text: string; decoder: TextDecoder }
 interface Shown { node: string; text: string }
 
 /** Appends what is new. A node that has never run the VM has nothing. */
 async function readOn(name: string, output: Output): Promise<void> {
   for (let i = 0; i < PIECES_MAX; i++) {
-    let piece: Piece;
+    let piece: ConsoleOutput;
     try {
-      piece = await rpc<Piece>('vm.console', { name, node: output.node.id, after: output.after, log: true, pinned: true });
+      piece = await rpc('vm.console', { name, node: output.node.id, after: output.after, log: true, pinned: true });
     } catch (error) {
       if (error instanceof ApiError && error.status === 404) return;
       throw error;

@@ -5,7 +5,8 @@ import { h, redraw, VNode } from './dom';
 import { capitalize } from './format';
 import { preference } from './preferences';
 import { logIn, REAUTHENTICATE, resume, state } from './state';
-import { codeField, Offer, offerView } from './two-factor';
+import { codeField, offerView } from './two-factor';
+import { TotpOffer } from './types';
 import { note } from './widgets';
 
 interface Provider { name: string; display_name: string; type: string }
@@ -18,7 +19,7 @@ let isBusy = false;
 /** The password was right, and the user has two-factor login. */
 let needsCode = false;
 /** A new key for a directory user who must enrol. */
-let offer: Offer | undefined;
+let offer: TotpOffer | undefined;
 let providers: Provider[] | undefined;
 
 function forgetCode(): void {
@@ -33,7 +34,7 @@ async function attempt(data: FormData): Promise<void> {
     await logIn({ user, password: String(data.get('password')), ...needsCode && { totp: String(data.get('totp')) }, ...offer && { secret: offer.secret } });
     forgetCode();
   } catch (failure) {
-    if (fieldOf(failure) === 'secret' && !offer) offer = await call<Offer>('POST', path('session', 'totp'), { json: { user }, isForHub: true });
+    if (fieldOf(failure) === 'secret' && !offer) offer = await call<TotpOffer>('POST', path('session', 'totp'), { json: { user }, isForHub: true });
     else if (needsCode || fieldOf(failure) !== 'totp') throw failure;
     needsCode = true;
   }

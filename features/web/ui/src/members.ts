@@ -8,23 +8,19 @@ import { effectsView } from './outcome';
 import { askFor } from './prompt';
 import { query, Query, read } from './query';
 import { hasRole, invalidate, state } from './state';
-import { ClusterNode, Doc, Plan } from './types';
+import { ClusterNode, Doc, NodeRemoval, Previewable } from './types';
 import { card, changeButton, facts, loaded, note, soft, withCode } from './widgets';
 
 const STEPS = { copy: 'Copying its data', drain: 'Draining', 'hand-over': 'Handing over', remove: 'The node is empty' };
 
-interface Removal extends Plan { obstacle: string | null; step: keyof typeof STEPS; progress: string; confirmed?: boolean }
-
-interface Timing { profile: string; changing: boolean; round_trip_max_ms: number; lease_ms: number; takeover_ms: number }
-
-export function removal(name: string): Query<Removal> {
-  return query(`node.removal ${name}`, 1500, () => read<Removal>('node.removal', { name }));
+export function removal(name: string): Query<NodeRemoval> {
+  return query(`node.removal ${name}`, 1500, () => read('node.removal', { name }));
 }
 
 /** What the server predicts for a request, or why it would refuse that. */
-export function forecastView(method: string, params: Doc): Child {
+export function forecastView(method: Previewable, params: Doc): Child {
   const key = `dry_run.${method} ${JSON.stringify(params)}`;
-  return loaded(query(key, 2000, () => rpc<Plan>(`dry_run.${method}`, params)), plan => effectsView(plan));
+  return loaded(query(key, 2000, () => rpc(`dry_run.${method}`, params)), plan => effectsView(plan));
 }
 
 function remove(name: string, isStart: boolean): void {
@@ -70,7 +66,7 @@ function changeTiming(current: string): void {
 }
 
 export function timingCard(): Child {
-  const result = query('timing.show', 5000, () => read<Timing>('timing.show')), current = result.data?.profile;
+  const result = query('timing.show', 5000, () => read('timing.show')), current = result.data?.profile;
   return card('Timing', current && hasRole('admin') && changeButton('Change profile', () => changeTiming(current)),
     loaded(result, timing => facts([
       ['Profile', [timing.profile, timing.changing && soft(' (failovers stay slow until the last long lease has expired)')]],

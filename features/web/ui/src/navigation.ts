@@ -7,7 +7,7 @@ import { isFixedPage } from './pages';
 import { query, read, versionOf } from './query';
 import { href } from './route';
 import { canRead, hasRole, isMember, state } from './state';
-import { Resource } from './types';
+import { ResourceList } from './types';
 import { linkBar } from './widgets';
 
 /** The search also finds a page by its keywords. */
@@ -92,7 +92,7 @@ export function firstOf(pages: Entry[]): string {
 }
 
 export function isHub(): boolean {
-  const load = (): Promise<{ resources: Resource[] }> => read('resource.list', { kind: 'fleet-site', limit: 1 });
+  const load = (): Promise<ResourceList> => read('resource.list', { kind: 'fleet-site', limit: 1 });
   return !site && !!query('hub', 60e3, load, versionOf('fleet-site')).data?.resources.length;
 }
 

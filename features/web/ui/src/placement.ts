@@ -6,36 +6,28 @@ import { bytes, withoutHint } from './format';
 import { query } from './query';
 import { state } from './state';
 import { table } from './table';
-import { Doc } from './types';
+import { Doc, FailureOutcome, MethodName, Results, ZoneCapacity } from './types';
 import { badge, card, facts, link, loaded, note, soft } from './widgets';
 
-interface Outcome { name: string; outcome: string; to: string | null; reason: string | null; failover?: string }
-interface Explanation { failover: Outcome | null; nodes: { name: string; eligible: boolean; reason: string | null }[] }
-interface Verdict { failover?: 'yes' | 'no' | 'unverified'; cause?: string | null }
-interface Domain { name: string; failure: Verdict & { quorum: boolean; stopped_vms: number; shortfall_bytes: number; overcommitted?: string | null } }
-interface Capacity { nodes: Domain[]; zones: Domain[]; admission: string }
-interface Rehearsal { node: string; kind: string; name: string; result: string; age_s: number | null; cause: string | null }
-interface Simulation extends Verdict { quorum: boolean; vms: Outcome[] }
-
-function leaderCard<T>(title: string, method: string, parameters: Doc, view: (data: T) => Child): Child {
+function leaderCard<M extends MethodName>(title: string, method: M, parameters: Doc, view: (data: Results[M]) => Child): Child {
   if (!state.status?.quorum) return null;
-  return card(title, null, loaded(query(method + JSON.stringify(parameters), 5000, () => rpc<T>(method, parameters)), view));
+  return card(title, null, loaded(query(method + JSON.stringify(parameters), 5000, () => rpc(method, parameters)), view));
 }
 
-function outcomeText({ outcome, to, reason, failover }: Outcome): string {
+function outcomeText({ outcome, to, reason, failover }: FailureOutcome): string {
   const target = outcome === 'preempted' ? `, restarts on ${to}` : ` on ${to}`;
   return `${outcome}${to ? target : ''}${reason ? `${failover === 'unverified' ? ', but' : ':'} ${withoutHint(reason)}` : ''}`;
 }
 
 export function placementCard(name: string): Child {
-  return leaderCard<Explanation>('Placement', 'vm.explain', { name }, ({ failover, nodes }) => facts([
+  return leaderCard('Placement', 'vm.explain', { name }, ({ failover, nodes }) => facts([
     ['If its node fails', failover && outcomeText(failover)],
     ...nodes.map(({ name: node, eligible, reason }): [string, Child] =>
       [node, eligible ? ['eligible', reason && soft(`, but ${reason}`)] : soft(withoutHint(reason ?? ''))]),
   ]));
 }
 
-function failureText({ failure }: Domain): string {
+function failureText({ failure }: ZoneCapacity): string {
   if (!failure.quorum) return 'quorum is lost';
   if (failure.stopped_vms === 0 && failure.overcommitted) return `overcommits the memory of ${failure.overcommitted}`;
   if (failure.failover === 'unverified') return `not verified yet: ${failure.cause}`;
@@ -45,7 +37,7 @@ function failureText({ failure }: Domain): string {
 }
 
 export function capacityCard(): Child {
-  return leaderCard<Capacity>('Failure tolerance', 'capacity.show', {}, ({ nodes, zones, admission }) => h('div.spread', {}, facts([
+  return leaderCard('Failure tolerance', 'capacity.show', {}, ({ nodes, zones, admission }) => h('div.spread', {}, facts([
     ...nodes.map((node): [string, Child] => [`Node ${node.name}`, failureText(node)]),
     ...zones.map((zone): [string, Child] => [`Zone ${zone.name}`, failureText(zone)]),
     ['Admission', admission],
@@ -53,7 +45,7 @@ export function capacityCard(): Child {
 }
 
 export function failureCard(node: string): Child {
-  return leaderCard<Simulation>('If this node fails', 'capacity.simulate', { fail: node }, ({ quorum, vms, failover, cause }) => [
+  return leaderCard('If this node fails', 'capacity.simulate', { fail: node }, ({ quorum, vms, failover, cause }) => [
     quorum && cause && vms.every(vm => vm.failover === 'yes') && note('warn', `${failover === 'no' ? 'Not tolerated' : 'Not verified yet'}: ${cause}.`),
     table({
       id: 'simulation', rows: vms, key: vm => vm.name, empty: quorum ? 'No VM is affected.' : 'The cluster loses its quorum.',
@@ -68,7 +60,7 @@ export function failureCard(node: string): Child {
 const TONES: Record<string, 'good' | 'bad'> = { passed: 'good', failed: 'bad' };
 
 export function rehearsalCard(node: string): Child {
-  return leaderCard<{ rehearsals: Rehearsal[] }>('Rehearsals', 'rehearsal.list', {}, ({ rehearsals }) => table({
+  return leaderCard('Rehearsals', 'rehearsal.list', {}, ({ rehearsals }) => table({
     id: 'rehearsals', rows: rehearsals.filter(row => row.node === node), key: row => `${row.kind}/${row.name}`,
     empty: 'This node is no standby for anything.',
     columns: [

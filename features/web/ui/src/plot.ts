@@ -2,7 +2,7 @@
 // The frame of a chart, drawn as SVG: its scale, the grid, and the ticks of both axes.
 import { Child, h, Props, VNode } from './dom';
 import { bytes, latency, percent } from './format';
-import { Series } from './types';
+import { HistorySeries } from './types';
 
 const HOUR_MS = 3600e3, DAY_MS = 24 * HOUR_MS;
 const FORMATS: Record<string, (value: number) => string> = {
@@ -52,7 +52,7 @@ export function scaleOf(peak: number, unit: string): number {
 }
 
 /** A missing sample interrupts the line. */
-export function outlines(values: Series['values'], scale: number): { line: string; area: string } {
+export function outlines(values: HistorySeries['values'], scale: number): { line: string; area: string } {
   let line = '', area = '', run: string[] = [];
   [...values, null].forEach((value, i) => {
     if (value !== null) {

@@ -6,23 +6,14 @@ import { bytes, percent } from './format';
 import { query, Query, read, resource } from './query';
 import { hasRole, isMember, kindNamed } from './state';
 import { table } from './table';
-import { Doc, Replica, Schema, Volume } from './types';
+import { Doc, Pool, PoolList, Replica, Schema, Volume } from './types';
 import { badge, card, changeButton, meter, soft, Tone } from './widgets';
 
 const DEFAULT = 'default';
 const TONES: Record<string, Tone> = { ok: 'good', checking: 'busy', unknown: 'off', failing: 'warn' };
 
-export interface UnusedFiles {
-  id: string; content: string; is_set_aside: boolean; volume: string | null; from_node: string | null; used_bytes: number;
-}
-interface Pool {
-  name: string; node: string; state: string; replicas: number; reserved_bytes: number;
-  size_bytes: number | null; used_bytes: number | null; available_bytes: number | null; unused?: UnusedFiles[];
-}
-interface Placed { pool?: string; move?: { copied_bytes: number; total_bytes: number; problem: string | null } }
-
 export function pools(): Pool[] {
-  const list: Query<{ pools: Pool[] }> = isMember() ? {} : query('pool.list', 5000, () => read('pool.list'));
+  const list: Query<PoolList> = isMember() ? {} : query('pool.list', 5000, () => read('pool.list'));
   return list.data?.pools ?? [];
 }
 
@@ -58,13 +49,13 @@ export function poolField(): Schema | false {
 
 /** Null for the default pool, unless there are others. */
 export function poolOf(volume: Volume): Child {
-  const { pool = DEFAULT } = volume as Placed;
+  const { pool = DEFAULT } = volume;
   return pool !== DEFAULT || poolNames().length > 1 ? pool : null;
 }
 
 /** The progress of a replica that is moving to another pool. */
 export function moveProgress(replica: Replica): Child {
-  const { pool, move } = replica as Placed;
+  const { pool, move } = replica;
   return move && soft(` · leaving pool ${pool}: ${move.problem ?? percent(move.copied_bytes / (move.total_bytes || 1))}`);
 }
 

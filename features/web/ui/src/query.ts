@@ -4,7 +4,7 @@
 import { call, hasDetail, messageOf, path, rpc, UPGRADE_ADVICE } from './api';
 import { redraw } from './dom';
 import { canRead, kindNamed, state } from './state';
-import { Doc, Failover, Image, Job, Kind, Network, Project, Resource, Top } from './types';
+import { Doc, Failover, Image, Job, Kind, MethodName, MetricsTop, Network, Project, Resource, ResourceList, Results, Statuses, TaskList } from './types';
 
 const INTERVAL_MIN_MS = 500;
 const AFTER_ERROR_MS = 15e3;
@@ -58,15 +58,17 @@ function isStale(): boolean {
   return !state.status?.quorum;
 }
 
-export function read<T>(method: string, parameters: Doc = {}): Promise<T> {
-  return rpc<T>(method, { ...parameters, stale: isStale() });
+export function read<M extends MethodName>(method: M, parameters?: Doc): Promise<Results[M]>;
+export function read<T = never>(method: [T] extends [never] ? never : string, parameters?: Doc): Promise<T>; // for pages/stacks.ts
+export function read<M extends MethodName>(method: M, parameters: Doc = {}): Promise<Results[M]> {
+  return rpc(method, { ...parameters, stale: isStale() });
 }
 
 async function listAll(kind: Kind): Promise<Resource[]> {
   const all: Resource[] = [];
   for (let after: string | null = ''; after !== null;) {
     const search = new URLSearchParams({ stale: String(isStale()), ...after && { after } });
-    const page: { resources: Resource[]; next: string | null } = await call('GET', `${path(kind.path)}?${search}`);
+    const page: ResourceList = await call('GET', `${path(kind.path)}?${search}`);
     all.push(...page.resources);
     after = page.next;
   }
@@ -75,6 +77,11 @@ async function listAll(kind: Kind): Promise<Resource[]> {
 
 export function resources(kind: Kind): Query<Resource[]> {
   return canRead(kind) ? query(kind.path, 10e3, () => listAll(kind)) : { data: [] };
+}
+
+/** The caller knows the kind from its request. */
+export function statusOf<K extends keyof Statuses>(_kind: K, { status }: Resource): Statuses[K] {
+  return status as Statuses[K];
 }
 
 /** Changes with each event about an object of `kind`. */
@@ -98,34 +105,34 @@ export async function reload(kind: Kind, name: string): Promise<void> {
 }
 
 export function networks(): Query<Network[]> {
-  return query('network.list', 5000, async () => (await read<{ networks: Network[] }>('network.list')).networks);
+  return query('network.list', 5000, async () => (await read('network.list')).networks);
 }
 
 export function images(): Query<Image[]> {
-  return query('image.list', 3000, async () => (await read<{ images: Image[] }>('image.list')).images);
+  return query('image.list', 3000, async () => (await read('image.list')).images);
 }
 
 export function projects(): Query<Project[]> {
-  return query('project.list', 10e3, async () => (await read<{ projects: Project[] }>('project.list')).projects);
+  return query('project.list', 10e3, async () => (await read('project.list')).projects);
 }
 
 export function jobs(): Query<Job[]> {
-  return query('job.list', 1500, async () => (await read<{ jobs: Job[] }>('job.list')).jobs);
+  return query('job.list', 1500, async () => (await read('job.list')).jobs);
 }
 
 /** Running ones first, then the newest. */
-export function tasks(limit: number, maxAgeMs: number): Query<{ active: number; tasks: Job[] }> {
+export function tasks(limit: number, maxAgeMs: number): Query<TaskList> {
   return query(`task.list ${limit}`, maxAgeMs, () => read('task.list', { limit }));
 }
 
 export function failovers(vm?: string): Query<Failover[]> {
   return query(`failover.list ${vm}`, 5000,
-    async () => (await rpc<{ failovers: Failover[] }>('failover.list', { vm })).failovers);
+    async () => (await rpc('failover.list', { vm })).failovers);
 }
 
 /** Without `kind`, the VMs and the nodes. */
-export function top(kind?: 'node' | 'volume'): Top | undefined {
-  return query(`metrics.top ${kind}`, 5000, () => rpc<Top>('metrics.top', { kind }), 0).data;
+export function top(kind?: 'node' | 'volume'): MetricsTop | undefined {
+  return query(`metrics.top ${kind}`, 5000, () => rpc('metrics.top', { kind }), 0).data;
 }
 
 export function cpuUsage(of: 'vms' | 'nodes'): Map<string, number | null> {

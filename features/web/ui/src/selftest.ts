@@ -7,17 +7,15 @@ import { capitalize, moment } from './format';
 import { query } from './query';
 import { hasRole } from './state';
 import { table } from './table';
+import { SelftestReport } from './types';
 import { badge, card, changeButton, loaded, note, soft, Tone } from './widgets';
 
 const POLL_MS = 2000;
 const TONES: Record<string, Tone> = { ok: 'good', warning: 'warn', unknown: 'off' };
 
-interface Check { node: string; check: string; result: string; detail: string; remedy: string | null }
-interface Report { state: 'none' | 'running' | 'done' | 'failed'; finished: string | null; error: string | null; checks: Check[] }
-
 let starts = 0;
 
-function reportView({ state, finished, error, checks }: Report): Child {
+function reportView({ state, finished, error, checks }: SelftestReport): Child {
   if (state === 'none') return h('p', {}, 'It checks KVM, the disks and the network. It then boots a small VM, takes a snapshot, migrates the VM and removes it.');
   if (state === 'running') return h('p', { role: 'status' }, 'The self-test is running…');
   return [
@@ -36,7 +34,7 @@ function reportView({ state, finished, error, checks }: Report): Child {
 const running = new Set<string>();
 
 export function selftestCard(node: string): Child {
-  const report = query(`node.last_selftest ${node}`, running.has(node) ? POLL_MS : 30 * POLL_MS, () => rpc<Report>('node.last_selftest', { node }), starts);
+  const report = query(`node.last_selftest ${node}`, running.has(node) ? POLL_MS : 30 * POLL_MS, () => rpc('node.last_selftest', { node }), starts);
   const start = (): Promise<unknown> => rpc('node.start_selftest', { node }).then(() => starts++, error => toast(messageOf(error), true));
   running[report.data?.state === 'running' ? 'add' : 'delete'](node);
   return card('Self-test', hasRole('admin') && !running.has(node) && changeButton('Run self-test', start, { class: 'small' }), loaded(report, reportView));

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The session, and the cluster's status and events as the watch stream delivers them. A site behind a hub is polled instead,
 // and so is the status for the role console.
-import { ApiError, call, messageOf, path, site, socketUrl, whenUnauthorized } from './api';
+import { ApiError, call, messageOf, path, rpc, site, socketUrl, whenUnauthorized } from './api';
 import { redraw } from './dom';
 import { preference, setPreference } from './preferences';
-import { ClusterEvent, Doc, Kind, Role, Session, Status } from './types';
+import { ClusterEvent, Doc, Events, FleetOverview, Kind, MethodOf, Role, Session, Status, UserCredential } from './types';
 
 /** Each includes the ones before it, except that an operator is no auditor. */
 const ROLES: Role[] = ['viewer', 'auditor', 'operator', 'admin'];
@@ -105,7 +105,7 @@ function addEvents(events: ClusterEvent[]): void {
 }
 
 function loadEvents(): void {
-  call<{ events: ClusterEvent[] }>('GET', `${path('events')}?stale=true&limit=${eventsWanted}`).then(result => {
+  call<Events>('GET', `${path('events')}?stale=true&limit=${eventsWanted}`).then(result => {
     addEvents(result.events);
     redraw();
   }, () => {}); // repeated at the next connection
@@ -141,7 +141,7 @@ function reconnectSoon(): void {
 async function loadSession(): Promise<Login> {
   const session = await call<Login>('GET', path('session'), { timeoutMs: GIVE_UP_MS });
   if (!site || isRestricted(session)) return session;
-  const { sites } = await call<{ sites: { report: { role: Role } | null }[] }>('GET', `${path('fleet')}?name=${encodeURIComponent(site)}`, { isForHub: true });
+  const { sites } = await call<FleetOverview>('GET', `${path('fleet')}?name=${encodeURIComponent(site)}`, { isForHub: true });
   const granted = sites[0]?.report?.role;
   if (!granted) throw new Error(`The site ${site} is not connected to this hub.`);
   const auditor = (!!session.auditor || session.role === 'admin') && ['auditor', 'admin'].includes(granted);
@@ -243,8 +243,8 @@ export async function logIn(credentials: Record<string, string>): Promise<void> 
 }
 
 /** A change of the user's own credentials ends the session, and returns a code for a new one. */
-export async function changeCredentials(method: string, json: Doc): Promise<void> {
-  const { code } = await call<{ code: string }>('POST', path('rpc', method), { json, isUnrepeatable: true, isForHub: true });
+export async function changeCredentials(method: MethodOf<UserCredential>, json: Doc): Promise<void> {
+  const { code = '' } = await rpc(method, json, { isUnrepeatable: true, isForHub: true });
   await logIn({ code }).catch(() => {}); // the login page is the fallback
 }
 

@@ -118,7 +118,7 @@ export function table<T>(spec: Table<T>): Child {
 }
 
 /** The column Project, unless all rows belong to the default project. */
-export function projectColumns<T extends { project?: string }>(rows: T[]): Column<T>[] {
+export function projectColumns<T extends { project: string | null }>(rows: T[]): Column<T>[] {
   const isNeeded = rows.some(({ project }) => project && project !== 'default');
   return isNeeded ? [{ title: 'Project', cell: row => row.project, value: row => row.project ?? '', class: 'wide' }] : [];
 }

@@ -2,7 +2,7 @@
 // Failovers, each as a waterfall of its measured phases.
 import { Child, h, VNode } from './dom';
 import { duration, title } from './format';
-import { Failover, Phase } from './types';
+import { Failover, FailoverPhase } from './types';
 import { empty, link, soft, time } from './widgets';
 
 const PHASES: Record<string, [string, string]> = {
@@ -12,7 +12,7 @@ const PHASES: Record<string, [string, string]> = {
   boot: ['Boot', 'Until the guest responds'],
 };
 
-function endOf(phase: Phase): number {
+function endOf(phase: FailoverPhase): number {
   return phase.start_ms + (phase.duration_ms ?? 0);
 }
 

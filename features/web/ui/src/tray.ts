@@ -6,7 +6,7 @@ import { percent } from './format';
 import { isActive, jobBadge, jobDetail, jobName, jobTitle, ratioOf } from './jobs';
 import { tasks } from './query';
 import { listOf } from './route';
-import { Job } from './types';
+import { Task } from './types';
 import { ago, button, empty, icon, loaded, soft } from './widgets';
 
 const ID = 'tray';
@@ -19,13 +19,13 @@ function close(): void {
   if (isOpen) document.querySelector<HTMLElement>(`[popovertarget=${ID}]`)?.click();
 }
 
-function row(task: Job): VNode {
+function row(task: Task): VNode {
   return h('li', {},
     h('p', {}, h('span', {}, jobName(task)), jobBadge(task)),
     h('p', {}, h('span', {}, jobDetail(task)), !isActive(task) && soft(ago(task.updated))));
 }
 
-function summary(active: number, [first]: Job[]): string {
+function summary(active: number, [first]: Task[]): string {
   const ratio = first && ratioOf(first);
   return active !== 1 || !first ? 'Tasks' : `${jobTitle(first)} ${first.object} ${percent(ratio)}`;
 }

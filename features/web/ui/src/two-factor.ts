@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns the user's own two-factor login on and off.
-import { call, messageOf, path, site } from './api';
+import { messageOf, rpc, site } from './api';
 import { ask, toast } from './dialog';
 import { Child, h, Props, redraw, VNode } from './dom';
 import { capitalize } from './format';
 import { changeCredentials, logOut, state } from './state';
+import { MethodOf, TotpOffer, UserCredential } from './types';
 import { button, changeButton, copyButton, note } from './widgets';
 
-/** `qr` has a string for each row, with 1 for a dark module. */
-export interface Offer { secret: string; uri: string; qr: string[] }
 interface Step { body(): Child; submit(): Promise<void> }
 
 const QUIET_MODULES = 4;
@@ -28,7 +27,7 @@ function qrCode(rows: string[]): VNode {
   }, h('path', { d, stroke: '#000' }));
 }
 
-export function offerView(offer: Offer): Child {
+export function offerView(offer: TotpOffer): Child {
   return [
     h('p', { style: 'margin:0' }, 'Scan this with an authenticator app, ', h('a', { href: offer.uri }, 'open it on this device'), ', or type in the key.'),
     qrCode(offer.qr),
@@ -48,7 +47,7 @@ function stack(...content: Child[]): VNode {
   return h('div', { style: 'display:grid;gap:12px' }, content);
 }
 
-async function change(method: string, json: Record<string, string | undefined>): Promise<void> {
+async function change(method: MethodOf<UserCredential>, json: Record<string, string | undefined>): Promise<void> {
   await changeCredentials(method, json).catch((error: unknown) => {
     throw new Error(capitalize(messageOf(error)));
   });
@@ -56,8 +55,8 @@ async function change(method: string, json: Record<string, string | undefined>):
 
 function enrolment(): Step {
   const answers = {};
-  let offer: Offer | undefined, problem = '';
-  call<Offer>('POST', path('rpc', 'user.new_totp'), { json: {}, isForHub: true })
+  let offer: TotpOffer | undefined, problem = '';
+  rpc('user.new_totp', {}, { isForHub: true })
     .then(result => offer = result, (error: unknown) => problem = capitalize(messageOf(error))).finally(redraw);
   return {
     body: () => problem ? note('bad', problem) : !offer ? h('p.soft', { role: 'status' }, 'Loading…') : stack(offerView(offer), proofFields(answers)),

@@ -4,23 +4,21 @@ import { rpc } from './api';
 import { ask } from './dialog';
 import { Child, h } from './dom';
 import { bytes, capitalize } from './format';
-import { pools, UnusedFiles } from './pools';
+import { pools } from './pools';
 import { askFor, checkConfirmation, confirmationField } from './prompt';
 import { query } from './query';
 import { hasRole, invalidate } from './state';
 import { table } from './table';
-import { Doc } from './types';
+import { Doc, Previewable, UnusedFiles } from './types';
 import { card, changeButton, loaded } from './widgets';
 
-interface Plan { effects?: { kind: string; name: string; text: string }[] }
-
-function preview(method: string, params: Doc): Child {
-  const plan = query(`${method} ${JSON.stringify(params)}`, 5000, () => rpc<Plan>(`dry_run.${method}`, params));
+function preview(method: Previewable, params: Doc): Child {
+  const plan = query(`${method} ${JSON.stringify(params)}`, 5000, () => rpc(`dry_run.${method}`, params));
   return loaded(plan, ({ effects = [] }) => h('ul', {}, effects.map(({ kind, name, text }) => h('li', {}, `${capitalize(kind)} ${name} ${text}.`))));
 }
 
 async function importFiles(params: Doc): Promise<void> {
-  const { volumes: [outcome] } = await rpc<{ volumes: { name: string; action: string; text: string }[] }>('pool.import', params);
+  const { volumes: [outcome] } = await rpc('pool.import', params);
   if (outcome?.action === 'refused') throw new Error(`Volume ${outcome.name} ${outcome.text}.`);
   invalidate();
 }

@@ -6,7 +6,9 @@ import { jobs, query, Query, read, resources } from '../query';
 import { href } from '../route';
 import { SITE_JOB } from '../site/data';
 import { kindNamed, state } from '../state';
-import { Doc, Job, Resource, Vm } from '../types';
+import { Backup, Doc, Job, Point, PointList, Repository, Resource, Vm } from '../types';
+
+export type { Point, PointList as Listing }; // for pages/stacks.ts
 
 /** A listing reads the storage, which may be slow and may charge for each request. */
 const LISTING_MAX_AGE_MS = 300e3;
@@ -14,37 +16,9 @@ const LISTING_MAX_AGE_MS = 300e3;
 /** The storage for snapshots inside the cluster. It is not a resource. */
 export const BUILTIN = 'builtin';
 
-export interface Drill { passed: string; restore_ms: number; boot_ms: number; goal_ms?: number }
-
-/** The backups of one VM on one target. */
-export interface Backups {
-  vm: string; vm_exists: boolean; target: string; repository: string; scheduled: boolean; overdue: boolean;
-  points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
-  verified: string | null; sampled?: string | null; verified_since?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
-  problem?: string | null;
-  earlier_retention?: string | null;
-  skipped_disks?: string[];
-  hold?: string | null;
-  next_run?: string | null;
-  next_drill?: string | null;
-}
-
-/** `repository` is CLUSTER/VM.UUID. */
-export interface Repository { vm: string; target: string; cluster: string; repository: string; description?: string }
-
-export interface Point extends Repository {
-  id: string; time: string; snapshot: string | null; frozen: boolean; freeze_failed: boolean; bytes: number; added_bytes: number;
-  lost_bytes?: number;
-  renamed?: boolean;
-  skipped_disks?: string[];
-  holders?: { node: string; available: boolean }[];
-}
-
-export interface Listing { points: Point[]; repositories: Repository[]; omitted: number; warnings: string[] }
-
-export function backups(): Query<Backups[]> {
+export function backups(): Query<Backup[]> {
   return query('backup.list', 5000, async () =>
-    (await read<{ backups: Backups[] }>('backup.list')).backups.filter(row => row.target !== BUILTIN || row.points > 0));
+    (await read('backup.list')).backups.filter(row => row.target !== BUILTIN || row.points > 0));
 }
 
 export function targets(): Resource[] | undefined {
@@ -53,7 +27,7 @@ export function targets(): Resource[] | undefined {
 }
 
 /** Is repeated when the cluster's records or the targets change, and after a change by this page, but not after other events. */
-export function listing(parameters: { name?: string; target?: string; cluster?: string }): Query<Listing> {
+export function listing(parameters: { name?: string; target?: string; cluster?: string }): Query<PointList> {
   const { data, error } = backups();
   if (!data) return { error };
   const own = parameters.name ? data.filter(row => row.vm === parameters.name).map(row => [row.points, row.newest])
@@ -61,7 +35,7 @@ export function listing(parameters: { name?: string; target?: string; cluster?: 
   const down = state.status?.nodes.map(node => node.state === 'down'); // nodes hold the built-in snapshots
   const version = JSON.stringify([own, down, state.changedAt, targets()?.map(target => target.revision)]);
   return query(`backup.points ${JSON.stringify(parameters)}`, LISTING_MAX_AGE_MS,
-    () => rpc<Listing>('backup.points', parameters), version);
+    () => rpc('backup.points', parameters), version);
 }
 
 /** The object of a restore is the copy; its summary begins with the original. */
@@ -70,7 +44,7 @@ export function backupJobs(vm?: string): Job[] {
     job.kind.startsWith('backup') && job.kind !== SITE_JOB && (!vm || job.object === vm || job.summary.split(/[@ ]/)[0] === vm));
 }
 
-export function stateOf(row: Backups): State {
+export function stateOf(row: Backup): State {
   if (row.hold) return ['bad', 'on hold'];
   if (row.damage) return ['bad', 'damaged'];
   if (row.overdue) return [row.error ? 'bad' : 'warn', 'overdue'];

@@ -5,8 +5,9 @@ import { closeDialog, openDialog } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { bytes, moment } from '../format';
 import { table } from '../table';
+import { Point, PointFile, PointFileChunk, PointFileList } from '../types';
 import { button, note, time } from '../widgets';
-import { addressOf, Point } from './data';
+import { addressOf } from './data';
 import { download } from '../csv';
 
 const POLL_MS = 1000;
@@ -14,29 +15,28 @@ const POLL_MS = 1000;
 const DOWNLOAD_BYTES_MAX = 512 << 20;
 const FOLDER = 'M2.5 4.5h5l2 2h8v9h-15z', DOWNLOAD = 'M10 3v10M6 9l4 4 4-4M4 16.5h12';
 
-interface Entry { name: string; type: string; filesystem?: string; bytes?: number; modified?: string | null }
-interface Part { pending: boolean; next?: number; entries?: Entry[]; data?: string }
+type Part = PointFileList & PointFileChunk;
 
 function symbol(d: string): Child {
   return h('svg.icon', { viewBox: '0 0 20 20', 'aria-hidden': 'true' }, h('path', { d }));
 }
 
-function directoriesFirst(a: Entry, b: Entry): number {
+function directoriesFirst(a: PointFile, b: PointFile): number {
   return Number(b.type === 'directory') - Number(a.type === 'directory') || a.name.localeCompare(b.name);
 }
 
 export function browse(point: Point): void {
-  let directory: string[] = [], entries: Entry[] = [], error = '', saved = '', isBusy = false;
+  let directory: string[] = [], entries: PointFile[] = [], error = '', saved = '', isBusy = false;
   const id = `files-${Date.now()}`;
 
   /** Stops when the dialog has been closed. */
-  async function read(method: string, path: string[], use: (parts: Part[]) => void): Promise<void> {
+  async function read(method: 'backup.files' | 'backup.fetch', path: string[], use: (parts: Part[]) => void): Promise<void> {
     const parts: Part[] = [];
     [isBusy, error, saved] = [true, '', ''];
     redraw();
     try {
       for (let offset: number | undefined = 0; offset !== undefined;) {
-        const part: Part = await rpc<Part>(method, { ...addressOf(point), path: `/${path.join('/')}`, offset });
+        const part: Part = await rpc(method, { ...addressOf(point), path: `/${path.join('/')}`, offset });
         if (part.pending) {
           await new Promise(resolve => setTimeout(resolve, POLL_MS));
         } else {
@@ -61,7 +61,7 @@ export function browse(point: Point): void {
     saved = name;
   });
 
-  function nameCell({ name, type, bytes: size = 0 }: Entry): Child {
+  function nameCell({ name, type, bytes: size = 0 }: PointFile): Child {
     if (type === 'directory') return button([symbol(FOLDER), name], () => enter([...directory, name]), { disabled: isBusy });
     if (type !== 'file') return name;
     return size > DOWNLOAD_BYTES_MAX ? [name, h('small.detail', {}, forSite('use kedge backup fetch'))]

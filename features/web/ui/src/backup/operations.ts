@@ -11,9 +11,9 @@ import { effectsView } from '../outcome';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { namesOf } from '../query';
 import { hasRole, invalidate, state } from '../state';
-import { Doc, Json, Plan, Schema, Vm } from '../types';
+import { Backup, Doc, Json, Point, Schema, Vm } from '../types';
 import { changeButton, note } from '../widgets';
-import { addressOf, backups, Backups, BUILTIN, isOwn, isSnapshot, Point, targets, vmNamed } from './data';
+import { addressOf, backups, BUILTIN, isOwn, isSnapshot, targets, vmNamed } from './data';
 
 /** Neither is a valid name. */
 const SAME_NETWORKS = 'As before', NO_NICS = 'No NICs';
@@ -266,7 +266,7 @@ export function forget(point: Point): void {
   });
 }
 
-export function verify({ vm, target }: Backups): void {
+export function verify({ vm, target }: Backup): void {
   askFor({
     title: `Verify the backups of ${vm}`, confirm: 'Verify',
     text: () => h('p', {}, `A node reads all ${target === BUILTIN ? 'snapshots in the cluster' : `backups on ${target}`}, and checks every block.`),
@@ -274,7 +274,7 @@ export function verify({ vm, target }: Backups): void {
   });
 }
 
-export function drill({ vm, target }: Backups): void {
+export function drill({ vm, target }: Backup): void {
   askFor({
     title: `Run a drill of ${vm}`, confirm: 'Run drill',
     text: () => h('p', {}, `The newest ${target === BUILTIN ? 'snapshot' : `backup on ${target}`} is restored as a temporary VM without NICs, booted and removed. `,
@@ -290,7 +290,7 @@ export function drill({ vm, target }: Backups): void {
   });
 }
 
-export function prune({ vm, target, damage }: Backups): void {
+export function prune({ vm, target, damage }: Backup): void {
   askFor({
     title: `Prune the backups of ${vm}`, about: ['vm', vm], confirm: 'Prune', isDestructive: true,
     text: () => h('p', {}, `The backups on ${target} that have expired are deleted now. Snapshots and the newest backup stay.`),
@@ -302,9 +302,9 @@ export function prune({ vm, target, damage }: Backups): void {
 }
 
 /** The request confirms the retention for which the listed points were found. */
-export function shorten({ vm, target }: Backups): Promise<void> {
+export function shorten({ vm, target }: Backup): Promise<void> {
   const params = { name: vm, target, shorten: true };
-  return rpc<Plan & { retention: string }>('dry_run.backup.prune', params).then(plan => askFor({
+  return rpc('dry_run.backup.prune', params).then(plan => askFor({
     title: `Shorten the retention of ${vm}`, about: ['vm', vm], confirm: 'Shorten', isDestructive: true,
     text: () => [h('p', {}, 'The earlier points get the retention of the present policies. This cannot be undone.'), effectsView(plan)],
     fields: () => ({ confirmation: confirmationField(vm) }),
@@ -316,7 +316,7 @@ export function shorten({ vm, target }: Backups): Promise<void> {
 }
 
 /** Without a repository, it applies to all targets. */
-export function release({ vm, target, repository }: Pick<Backups, 'vm'> & Partial<Backups>): void {
+export function release({ vm, target, repository }: Pick<Backup, 'vm'> & Partial<Backup>): void {
   askFor({
     title: `Release the hold on ${vm}`, confirm: 'Release hold', isDestructive: true,
     text: () => h('p', {}, 'Check the guest’s files first. The next prune may delete all backups from before the unusual backup.'),
@@ -334,7 +334,7 @@ export function adopt(vm: string): void {
   });
 }
 
-export function destroy({ vm, target, repository, points }: Backups): void {
+export function destroy({ vm, target, repository, points }: Backup): void {
   askFor({
     title: `Delete all backups of ${vm}`, confirm: 'Delete all', isDestructive: true,
     text: () => h('p', {}, `The repository of the deleted VM is erased from ${target}, with its ${count(points, 'backup')}. This cannot be undone.`),
@@ -348,7 +348,7 @@ export function destroy({ vm, target, repository, points }: Backups): void {
 
 /** Resolves to a message for the user. */
 export async function testTarget(name: string): Promise<string> {
-  const { nodes, warnings = [] } = await rpc<{ nodes: { node: string; tested: boolean }[]; warnings?: string[] }>('backup-target.test', { name });
+  const { nodes, warnings = [] } = await rpc('backup-target.test', { name });
   const names = (tested: boolean): string => nodes.filter(row => row.tested === tested).map(row => row.node).join(', ');
   return `The target ${name} passed the test on ${names(true)}.${names(false) && ` It was not tested on ${names(false)}.`}`
     + warnings.map(text => ` Warning: ${text}.`).join('');
@@ -365,7 +365,7 @@ export function keyAdvice(): Child {
 /** Resolves to a message for the user. */
 export async function saveKey(target: string): Promise<string> {
   const file = `${state.status?.cluster}-${target}.key`;
-  download(file, `${(await rpc<{ key: string }>('backup.export_key', { name: target })).key}\n`);
+  download(file, `${(await rpc('backup.export_key', { name: target })).key}\n`);
   invalidate();
   return `Check that the browser has saved ${file}`;
 }

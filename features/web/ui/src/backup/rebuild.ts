@@ -7,18 +7,14 @@ import { runJob } from '../jobs';
 import { askFor } from '../prompt';
 import { query, Query } from '../query';
 import { table } from '../table';
-import { Doc } from '../types';
+import { Doc, RebuildPlan, Repository } from '../types';
 import { loaded, note } from '../widgets';
-import { Repository } from './data';
 
 const PLAN_MAX_AGE_MS = 3600e3;
 
-interface Item { kind: string; name: string; action: string; time: string | null; reason: string | null }
-interface Plan { point: string; time: string; not_included: string; objects: Item[]; omitted: number }
-
-function planView({ time, objects, omitted, not_included }: Plan): Child {
+function planView({ time, objects, omitted, not_included }: RebuildPlan): Child {
   return [
-    h('p', {}, `What is missing here is created from the configuration of ${moment(time)}. Not in any backup: ${not_included}.`),
+    h('p', {}, `What is missing here is created from the configuration${time ? ` of ${moment(time)}` : ''}. Not in any backup: ${not_included}.`),
     table({
       id: 'rebuild', rows: objects, key: item => `${item.kind} ${item.name}`, empty: 'No objects.',
       columns: [
@@ -37,9 +33,9 @@ function planView({ time, objects, omitted, not_included }: Plan): Child {
 /** Uses the newest points, because the VMs' points may be newer than the configuration's. */
 export function rebuild({ target, cluster, repository }: Repository): void {
   const opened = Date.now();
-  const plan = ({ restore_access, accept_data_loss }: Doc): Query<Plan> =>
+  const plan = ({ restore_access, accept_data_loss }: Doc): Query<RebuildPlan> =>
     query(`rebuild ${opened} ${!!restore_access} ${!!accept_data_loss}`, PLAN_MAX_AGE_MS,
-      () => rpc<Plan>('site.rebuild_plan', { target, cluster, restore_access, accept_data_loss }), opened);
+      () => rpc('site.rebuild_plan', { target, cluster, restore_access, accept_data_loss }), opened);
   askFor({
     title: 'Rebuild the site', confirm: 'Rebuild',
     text: values => loaded(plan(values), planView),

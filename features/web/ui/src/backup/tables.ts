@@ -9,9 +9,9 @@ import { Query } from '../query';
 import { pageOf } from '../route';
 import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
-import { Job } from '../types';
+import { Backup, Job, Point, PointList, Repository } from '../types';
 import { ago, badge, button, card, changeButton, link, loaded, note, soft, time } from '../widgets';
-import { Backups, BUILTIN, isOwn, isSnapshot, Listing, pageOfRepository, Point, Repository, stateOf, subjectOf, vmOf } from './data';
+import { BUILTIN, isOwn, isSnapshot, pageOfRepository, stateOf, subjectOf, vmOf } from './data';
 import { browse } from './files';
 import { destroy, diskNames, drill, forget, IN_CLUSTER, prune, release, restore, restoreVolume, rollBack, shorten, verify } from './operations';
 
@@ -20,17 +20,17 @@ function targetLink(name: string): Child {
 }
 
 /** Includes the age of the newest point where a narrow screen hides its column. */
-function stateCell(row: Backups, showsAge: boolean): Child {
+function stateCell(row: Backup, showsAge: boolean): Child {
   return [stateBadge(stateOf(row)), ' ', showsAge && row.newest && h('small.soft.narrow', {}, ago(row.newest)),
     [row.hold, row.damage, row.error, row.problem, row.prune_error, row.earlier_retention].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
 }
 
-function lastCheck({ verified, sampled }: Backups): number {
+function lastCheck({ verified, sampled }: Backup): number {
   return Math.max(Date.parse(verified ?? '') || 0, Date.parse(sampled ?? '') || 0);
 }
 
 /** A scheduled verification reads only a sample, so some data is older than the last one. */
-function verifiedCell(row: Backups): Child {
+function verifiedCell(row: Backup): Child {
   const { verified, sampled, verified_since: since } = row;
   return [ago(verified), sampled && lastCheck(row) > (Date.parse(verified ?? '') || 0) && h('small.detail', {}, 'a sample ', ago(sampled)),
     since && since !== verified && h('small.detail', { title: 'All data was written or read back since then' }, 'oldest data ', ago(since))];
@@ -40,14 +40,14 @@ function nextRun(when?: string | null): Child {
   return when && h('small.detail', {}, `next ${moment(when)}`);
 }
 
-function drillCell({ drill: last, next_drill }: Backups): Child {
+function drillCell({ drill: last, next_drill }: Backup): Child {
   return [ago(last?.passed ?? null), last && h('small.detail', {}, `restore ${duration(last.restore_ms)}, boot ${duration(last.boot_ms)}`),
     !!last?.goal_ms && h('small.detail', {}, `${last.restore_ms + last.boot_ms > last.goal_ms ? 'over' : 'within'} the goal of ${duration(last.goal_ms)}`),
     nextRun(next_drill)];
 }
 
-function maintenance(row: Backups): Child {
-  const action = (label: string, open: (row: Backups) => void, props = {}): Child =>
+function maintenance(row: Backup): Child {
+  const action = (label: string, open: (row: Backup) => void, props = {}): Child =>
     changeButton(label, () => open(row), { 'aria-label': `${label} ${row.vm} on ${row.target}`, ...props });
   return hasRole('operator', true) && h('div.actions', {},
     (row.points > 0 || !!row.damage) && [
@@ -58,13 +58,13 @@ function maintenance(row: Backups): Child {
 }
 
 /** A row without a target stands for a VM that has no backups. */
-export function backupTable(rows: Backups[], isOfOneVm: boolean): Child {
-  const ofTarget = (cell: (row: Backups) => Child) => (row: Backups): Child => !!row.target && cell(row);
-  const vm: Column<Backups> = {
+export function backupTable(rows: Backup[], isOfOneVm: boolean): Child {
+  const ofTarget = (cell: (row: Backup) => Child) => (row: Backup): Child => !!row.target && cell(row);
+  const vm: Column<Backup> = {
     title: 'VM', value: row => row.vm, class: 'text',
     cell: row => h('a', { href: row.vm_exists && subjectOf(row) === 'vm' ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, row.vm),
   };
-  const columns: Column<Backups>[] = [
+  const columns: Column<Backup>[] = [
     { title: 'Target', cell: row => targetLink(row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
     { title: 'State', cell: row => stateCell(row, isOfOneVm), value: row => stateOf(row)[1], class: 'text' },
     { title: 'Newest', cell: ofTarget(row => [ago(row.newest), nextRun(row.next_run)]), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
@@ -108,7 +108,7 @@ function origin(point: Point): Child {
     h('small.detail', { title: point.repository }, isOwn(point) ? '' : `cluster ${point.cluster.slice(0, 8)}, `, `VM ${uuid.slice(0, 8)}`)];
 }
 
-function pointTable({ points, omitted }: Listing, ofSnapshots: boolean): Child {
+function pointTable({ points, omitted }: PointList, ofSnapshots: boolean): Child {
   const rows = points.filter(point => isSnapshot(point) === ofSnapshots).reverse(), noun = ofSnapshots ? 'snapshot' : 'backup';
   return [
     table({
@@ -138,7 +138,7 @@ export function refreshButton(): Child {
 /** What a page adds to the cards. */
 export interface Additions { snapshotActions?: Child; backupActions?: Child; backupNote?: Child }
 
-export function pointCards(result: Query<Listing>, { snapshotActions, backupActions, backupNote }: Additions = {}): Child {
+export function pointCards(result: Query<PointList>, { snapshotActions, backupActions, backupNote }: Additions = {}): Child {
   return h('div.points', { 'data-points': true },
     result.data?.warnings.map(text => note('warn', capitalize(text))),
     card('Snapshots', h('div.actions', {}, snapshotActions), loaded(result, listing => pointTable(listing, true))),

@@ -7,12 +7,8 @@ import { query, read } from '../query';
 import { href, Page, pageOf } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
+import { Access } from '../types';
 import { ago, changeButton, heading, loaded, note, soft } from '../widgets';
-
-interface Access {
-  name: string; by: string; id: string | null; roles: string; expires: string | null;
-  last_used?: string | null; subject?: string | null; alias?: string | null; source?: string | null;
-}
 
 const isPresence = ({ by }: Access): boolean => by === 'login' || by === 'web-session';
 
@@ -57,7 +53,7 @@ export function accessPage(): Page {
     title: 'Who has access',
     view: () => [
       heading({ title: 'Who has access', lead: 'Every valid credential and rule. Root on a node always has access.' }),
-      hasRole('auditor') ? loaded(query('access.list', 5000, () => read<{ access: Access[] }>('access.list')), content)
+      hasRole('auditor') ? loaded(query('access.list', 5000, () => read('access.list')), content)
         : note('warn', 'Only an admin or an auditor can see who has access.'),
     ],
   };

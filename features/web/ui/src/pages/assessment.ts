@@ -3,10 +3,8 @@
 import { messageOf, rpc } from '../api';
 import { Child } from '../dom';
 import { table } from '../table';
+import { Assessment } from '../types';
 import { badge, button, card, note, soft, time, Tone, withCode } from '../widgets';
-
-interface Check { id: string; pci_dss: string; title: string; result: string; evidence: string; remedy: string | null }
-interface Assessment { time: string; notice: string; checks: Check[]; passed: number; failed: number; manual: number }
 
 const TONES: Record<string, Tone> = { passed: 'good', failed: 'bad' };
 
@@ -17,7 +15,7 @@ function reportOf(report: Assessment): Child {
     table({
       id: 'assessment', rows: report.checks, key: row => row.id, empty: 'No checks.', hasFilter: true,
       columns: [
-        { title: 'PCI DSS', cell: row => row.pci_dss, value: row => row.pci_dss, class: 'text' },
+        { title: 'PCI DSS', cell: row => row.pci_dss, value: row => row.pci_dss ?? '', class: 'text' },
         { title: 'Requirement', cell: row => row.title, value: row => row.title, class: 'text' },
         { title: 'Result', cell: row => badge(TONES[row.result] ?? 'off', row.result), value: row => row.result },
         { title: 'Evidence', cell: row => withCode(row.evidence), class: 'long' },
@@ -38,7 +36,7 @@ export function assessmentCard(): () => Child {
     report = undefined;
     error = '';
     try {
-      report = await rpc<Assessment>('compliance.assess');
+      report = await rpc('compliance.assess');
     } catch (failure) {
       error = messageOf(failure);
     }

@@ -5,28 +5,20 @@ import { Child, h, redraw } from '../dom';
 import { count } from '../format';
 import { Page } from '../route';
 import { table } from '../table';
+import { AuditEntry, AuditTrail, AuditUnreachable, AuditVerification } from '../types';
 import { badge, button, empty, heading, note, segmented, soft, time } from '../widgets';
 
 const PAGE_ENTRIES = 200;
 const CONSOLES = ['vm.console', 'vm.screen'];
 const FORWARD_MS = 15e3; // at most between the entries of one request on two nodes
 
-interface Entry {
-  time: string; node: string; user: string; source: string; via: string; action: string; object: string; detail: string;
-  outcome: string; credential?: string; repeats: number; hash: string;
-}
-interface Row extends Entry { until?: string }
-interface Unreachable { node: string; reason: string }
-interface Listing { entries: Entry[]; next: string | null; unreachable: Unreachable[] }
-interface Verdict {
-  intact: boolean; problems: { node: string; file: string; text: string }[]; nodes: { entries: number }[]; unreachable: Unreachable[];
-}
+interface Row extends AuditEntry { until?: string }
 
-function unreachable(nodes: Unreachable[]): Child {
+function unreachable(nodes: AuditUnreachable[]): Child {
   return nodes.map(({ node, reason }) => note('warn', `Node ${node} could not be asked: ${reason}.`));
 }
 
-function verdictOf({ intact, problems, nodes, unreachable: missing }: Verdict): Child {
+function verdictOf({ intact, problems, nodes, unreachable: missing }: AuditVerification): Child {
   const total = nodes.reduce((sum, node) => sum + node.entries, 0);
   return [
     intact && note('good', `The audit trail is intact on ${count(nodes.length, 'node')}. Entries checked: ${total}.`),
@@ -35,12 +27,12 @@ function verdictOf({ intact, problems, nodes, unreachable: missing }: Verdict): 
   ];
 }
 
-function isSameRequest(a: Entry, b: Entry): boolean {
+function isSameRequest(a: AuditEntry, b: AuditEntry): boolean {
   return (['user', 'source', 'action', 'object', 'detail', 'outcome'] as const).every(key => a[key] === b[key]);
 }
 
 /** One row for each console session. A forwarded entry stays if the receiving node's own is missing. Both lists are newest first. */
-function joinSessions(entries: Entry[]): Row[] {
+function joinSessions(entries: AuditEntry[]): Row[] {
   const rows: Row[] = [];
   for (const entry of [...entries].reverse()) {
     const isConsole = CONSOLES.includes(entry.action);
@@ -75,14 +67,14 @@ function entryTable(rows: Row[]): Child {
 }
 
 export function auditPage(): Page {
-  let listing: Listing | undefined, verdict: Verdict | undefined, error = '', outcome = '', isVerifying = false, loads = 0;
+  let listing: AuditTrail | undefined, verdict: AuditVerification | undefined, error = '', outcome = '', isVerifying = false, loads = 0;
   let rows: Row[] = [];
 
   /** Continues `newer`, if given. Its entries are newest first. */
-  async function load(newer?: Listing): Promise<void> {
+  async function load(newer?: AuditTrail): Promise<void> {
     const own = ++loads;
     try {
-      const page = await rpc<Listing>('audit.list', { limit: PAGE_ENTRIES, outcome, before: newer?.next ?? '' });
+      const page = await rpc('audit.list', { limit: PAGE_ENTRIES, outcome, before: newer?.next ?? '' });
       if (own === loads) listing = { ...page, entries: [...newer?.entries ?? [], ...page.entries.reverse()] };
       rows = joinSessions(listing?.entries ?? []);
       error = '';
@@ -96,7 +88,7 @@ export function auditPage(): Page {
     isVerifying = true;
     verdict = undefined;
     try {
-      verdict = await rpc<Verdict>('audit.verify');
+      verdict = await rpc('audit.verify');
       error = '';
     } catch (failure) {
       error = messageOf(failure);

@@ -3,25 +3,26 @@
 import { csvField, csvLines, download } from '../csv';
 import { Child, h } from '../dom';
 import { availabilityText, span } from '../format';
-import { Account, availability, noteText } from '../incidents';
+import { availability, noteText } from '../incidents';
 import { href, Page } from '../route';
 import { Column, projectColumns, table } from '../table';
+import { MonthlyAvailability } from '../types';
 import { badge, button, card, heading, loaded, soft } from '../widgets';
 
 const MONTHS = 15;
 const CSV_KEYS = ['vm', 'uuid', 'project', 'month', 'availability', 'interruptions', 'downtime_sec', 'expected_sec', 'planned_sec', 'stopped_sec'] as const;
 
-function verdict(row: Account): string {
+function verdict(row: MonthlyAvailability): string {
   return row.meets_target ? 'met' : 'missed';
 }
 
 /** As `kedge availability --csv` prints it. */
-function csv(rows: Account[]): string {
+function csv(rows: MonthlyAvailability[]): string {
   return csvLines([[...CSV_KEYS, 'target', 'marked_planned_sec'],
     ...rows.map(row => [...CSV_KEYS.map(key => csvField(row[key])), verdict(row), csvField(row.marked_planned_sec ?? 0)])]);
 }
 
-function notesCard(accounts: Account[]): Child {
+function notesCard(accounts: MonthlyAvailability[]): Child {
   const rows = accounts.flatMap(({ vm, notes = [] }) => notes.map(entry => ({ vm, ...entry }))).map((row, i) => ({ ...row, i }));
   return rows.length > 0 && card('Notes on incidents', null, table({
     id: 'notes', rows, key: row => String(row.i), empty: '',
@@ -39,18 +40,18 @@ function earlierMonths(): string[] {
   return Array.from({ length: MONTHS - 1 }, (_, i) => new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() - 1 - i)).toISOString().slice(0, 7));
 }
 
-function spanColumn(title: string, key: 'downtime_sec' | 'expected_sec' | 'planned_sec'): Column<Account> {
+function spanColumn(title: string, key: 'downtime_sec' | 'expected_sec' | 'planned_sec'): Column<MonthlyAvailability> {
   return { title, cell: row => row[key] ? span(row[key] * 1000) : soft('none'), value: row => row[key], class: 'number wide' };
 }
 
-function vmCell({ vm, uuid, deleted }: Account): Child {
+function vmCell({ vm, uuid, deleted }: MonthlyAvailability): Child {
   return [h('a', { href: href('availability', deleted ? uuid : vm) }, vm), deleted && soft(' (deleted)')];
 }
 
-function accountTable(rows: Account[], isOfVm: boolean): Child {
-  const subject: Column<Account>[] = isOfVm ? [{ title: 'Month', cell: row => row.month, value: row => row.month }]
+function accountTable(rows: MonthlyAvailability[], isOfVm: boolean): Child {
+  const subject: Column<MonthlyAvailability>[] = isOfVm ? [{ title: 'Month', cell: row => row.month, value: row => row.month }]
     : [{ title: 'VM', cell: vmCell, value: row => row.vm, class: 'text' }, ...projectColumns(rows)];
-  return table<Account>({
+  return table<MonthlyAvailability>({
     id: `availability ${isOfVm}`, rows: isOfVm ? rows : [...rows].sort((a, b) => a.availability - b.availability),
     key: row => row.uuid + row.month, hasFilter: !isOfVm, hasOwnExport: true, empty: isOfVm ? 'This VM has no records.' : 'No VM has records of this month.',
     columns: [

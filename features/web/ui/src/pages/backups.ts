@@ -2,7 +2,7 @@
 // The state of all backups, their targets and policies, and the repositories that the targets hold.
 import { createButton } from '../actions';
 import { messageOf } from '../api';
-import { backupJobs, backups, Backups, BUILTIN, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
+import { backupJobs, backups, BUILTIN, isOwn, listing, pageOfRepository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
 import { downloadKey, testTarget } from '../backup/operations';
 import { rebuild } from '../backup/rebuild';
 import { backupTable, clusterCell, jobsCard, pointCards, refreshButton } from '../backup/tables';
@@ -11,12 +11,13 @@ import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { bytes, capitalize, count, labelOf, sum, title } from '../format';
 import { alertList } from '../health';
+import { statusOf } from '../query';
 import { href, Page, pageOf } from '../route';
 import { standbys } from '../site/data';
 import { hasRole } from '../state';
 import { Column, table } from '../table';
 import { taskButton } from '../tasks';
-import { Doc, Kind, Resource, Status } from '../types';
+import { Backup, Doc, Kind, PointList, Repository, Resource, Status } from '../types';
 import { badge, card, changeButton, empty, heading, link, loaded, note, soft, tile } from '../widgets';
 import { objectPage, resourceTable } from './resources';
 
@@ -30,18 +31,23 @@ function frame(section: string, lead: string, actions: Child): Child {
   return heading({ title: title(section), lead, actions });
 }
 
+const UNPROTECTED: Omit<Backup, 'vm'> = {
+  project: null, vm_exists: true, target: '', repository: '', scheduled: false, overdue: false, next_run: null, next_drill: null,
+  points: 0, newest: null, stored_bytes: 0, failures: 0, error: null, problem: null, damage: null, hold: null, verified: null,
+  sampled: null, pruned: null, prune_failures: 0, prune_error: null, drill: null,
+};
+
 /** Adds a row for each VM with disks that has none. The VMs of drills are temporary, and standbys are backed up by the other site. */
-function withUnprotected(rows: Backups[], status: Status): Backups[] {
+function withUnprotected(rows: Backup[], status: Status): Backup[] {
   const known = new Set(rows.filter(row => row.vm_exists && row.target !== BUILTIN).map(row => row.vm));
   const hasDisks = new Set(status.volumes.map(volume => volume.vm));
   const exempt = new Set([...backupJobs().map(job => `drill-${job.id}`), ...standbys().map(vm => vm.name)]);
-  const blank = { target: '', repository: '', scheduled: false, overdue: false, points: 0, newest: null, stored_bytes: 0, error: null, damage: null, verified: null, drill: null };
   const others = status.vms.filter(({ name }) => hasDisks.has(name) && !known.has(name) && !exempt.has(name));
-  return [...rows, ...others.map(vm => ({ ...blank, vm: vm.name, vm_exists: true }))].sort((a, b) => a.vm.localeCompare(b.vm));
+  return [...rows, ...others.map(vm => ({ ...UNPROTECTED, vm: vm.name }))].sort((a, b) => a.vm.localeCompare(b.vm));
 }
 
-function tiles(rows: Backups[]): Child {
-  const vms = (test: (row: Backups) => unknown): number => new Set(rows.filter(row => row.vm_exists && subjectOf(row) === 'vm' && test(row)).map(row => row.vm)).size;
+function tiles(rows: Backup[]): Child {
+  const vms = (test: (row: Backup) => unknown): number => new Set(rows.filter(row => row.vm_exists && subjectOf(row) === 'vm' && test(row)).map(row => row.vm)).size;
   const all = vms(() => true), problems = rows.filter(row => ['bad', 'warn'].includes(stateOf(row)[0])).length;
   return h('div.tiles', {},
     tile(href('backup-policies'), 'Protected VMs', `${vms(row => stateOf(row)[0] === 'good')} of ${all}`, 'backed up on schedule'),
@@ -50,7 +56,7 @@ function tiles(rows: Backups[]): Child {
     tile(href('repositories'), 'Stored', bytes(sum(rows, row => row.stored_bytes)), `in ${count(sum(rows, row => row.points), 'point')}`));
 }
 
-function summary(own: Backups[], status: Status): Child {
+function summary(own: Backup[], status: Status): Child {
   const rows = withUnprotected(own, status);
   return [
     targets()?.length === 0 ? noTarget() : own.every(row => row.target === BUILTIN) ? note('busy', h('p', {}, 'This cluster has no backups yet. A ', h('a', { href: href('backup-policies') }, 'policy'),
@@ -85,11 +91,11 @@ function keyButton(target: string): Child {
 }
 
 /** S3 and Azure do not report their space. */
-function freeSpace({ status }: Resource): Child {
-  const hours = status.limit_in_hours;
-  return !!status.total_bytes && [`${bytes(Number(status.free_bytes))} of ${bytes(Number(status.total_bytes))}`,
-    typeof hours === 'number' && h('small.detail', {}, `90% full in ${count(Math.round(hours / 24), 'day')}`),
-    !!status.recycle_bin && h('small.detail', {}, `recycle bin: ${status.recycle_bin}`)];
+function freeSpace(target: Resource): Child {
+  const { total_bytes: total, free_bytes: free = 0, limit_in_hours: hours, recycle_bin: bin } = statusOf('backup-target', target);
+  return !!total && [`${bytes(free)} of ${bytes(total)}`,
+    hours !== undefined && h('small.detail', {}, `90% full in ${count(Math.round(hours / 24), 'day')}`),
+    !!bin && h('small.detail', {}, `recycle bin: ${bin}`)];
 }
 
 export function targetsPage(kind: Kind): Page {
@@ -99,8 +105,8 @@ export function targetsPage(kind: Kind): Page {
     { title: 'Type', cell: row => String(row.spec.type), value: row => String(row.spec.type), class: 'wide' },
     { title: 'Location', cell: location, value: location, class: 'text wide' },
     { title: 'Stored', cell: row => bytes(stored(row)), value: stored, class: 'number wide' },
-    { title: 'Free', cell: row => freeSpace(row) || soft('unknown'), value: row => Number(row.status.free_bytes ?? 0), class: 'number' },
-    { title: 'Key', cell: row => row.status.key_saved ? badge('good', 'exported') : badge('warn', 'not exported') },
+    { title: 'Free', cell: row => freeSpace(row) || soft('unknown'), value: row => statusOf('backup-target', row).free_bytes ?? 0, class: 'number' },
+    { title: 'Key', cell: row => statusOf('backup-target', row).key_saved ? badge('good', 'exported') : badge('warn', 'not exported') },
     { title: '', cell: row => h('div.actions', {}, testButton(row.name), keyButton(row.name)), class: 'number' },
   ];
   return {
@@ -165,7 +171,7 @@ function presence(repository: Repository): string {
   return !isOwn(repository) ? 'not in this cluster' : vmNamed(repository.vm) ? 'deleted; the name is reused' : 'deleted';
 }
 
-function repositoryTable(target: string, { repositories, warnings }: Pick<Listing, 'repositories' | 'warnings'>): Child {
+function repositoryTable(target: string, { repositories, warnings }: Pick<PointList, 'repositories' | 'warnings'>): Child {
   return [warnings.map(text => note('warn', capitalize(text))), table({
     id: `repositories ${target}`, rows: [...repositories].sort((a, b) => a.vm.localeCompare(b.vm)), key: row => row.repository,
     hasFilter: repositories.length > 10, empty: 'The target has no repositories.',
@@ -183,7 +189,7 @@ function repositoryTable(target: string, { repositories, warnings }: Pick<Listin
 }
 
 function builtinCard({ id }: Status): Child {
-  const repositories = (backups().data ?? []).filter(row => row.target === BUILTIN).map(row => ({ ...row, cluster: id }));
+  const repositories = (backups().data ?? []).filter(row => row.target === BUILTIN).map(row => ({ ...row, cluster: id, uuid: row.repository.slice(-36) }));
   return repositories.length > 0 && card('Snapshots inside the cluster', null, repositoryTable(BUILTIN, { repositories, warnings: [] }));
 }
 

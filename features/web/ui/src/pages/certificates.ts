@@ -8,25 +8,13 @@ import { query, read } from '../query';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
+import { CertificateEntry, CertificateList, CliLogin, CliLogins } from '../types';
 import { badge, card, changeButton, facts, heading, loaded, note, soft, Tone } from '../widgets';
-
-interface Certificate {
-  kind: string; id: string | null; name: string; role: string | null; project: string | null; state: string; expires: string | null;
-}
-
-interface Listing {
-  ca: { id: string | null; expires: string | null; rotations: number; rotation: string | null };
-  certificates: Certificate[];
-}
-
-interface Login { id: string; user: string; source: string; expires: string }
-
-interface Logins { fingerprint: string; addresses: string[]; logins: Login[] }
 
 const TONES: Record<string, Tone> = { valid: 'good', revoked: 'off', expired: 'off' };
 const ROTATIONS: Record<string, string> = { replacing: 'in progress', waiting: 'waiting for members that are down' };
 
-function revoke({ id, name }: Certificate): void {
+function revoke({ id, name }: CertificateEntry): void {
   askFor({
     title: `Revoke the certificate of ${name}`, confirm: 'Revoke', isDestructive: true,
     text: () => h('p', {}, 'Its connections and web sessions end. This cannot be undone.'),
@@ -61,7 +49,7 @@ function day(time: string | null): string {
   return time?.startsWith('9999') ? 'never' : time?.slice(0, 10) ?? '';
 }
 
-function certificateTable(rows: Certificate[]): Child {
+function certificateTable(rows: CertificateEntry[]): Child {
   return table({
     id: 'certificates', rows, key: row => `${row.kind} ${row.name} ${row.id}`, empty: 'No certificates.',
     columns: [
@@ -80,7 +68,7 @@ function certificateTable(rows: Certificate[]): Child {
   });
 }
 
-function content({ ca, certificates }: Listing): Child {
+function content({ ca, certificates }: CertificateList): Child {
   return [
     card('CA', null, facts([
       ['ID', ca.id && h('code', {}, ca.id.slice(0, 16))],
@@ -91,7 +79,7 @@ function content({ ca, certificates }: Listing): Child {
   ];
 }
 
-function revokeLogin({ id, user }: Login): void {
+function revokeLogin({ id, user }: CliLogin): void {
   askFor({
     title: `Revoke this login of ${user}`, confirm: 'Revoke', isDestructive: true,
     text: () => h('p', {}, 'The user can log in again, unless the identity provider or its rules prevent that.'),
@@ -99,7 +87,7 @@ function revokeLogin({ id, user }: Login): void {
   });
 }
 
-function loginCard({ fingerprint, addresses, logins }: Logins): Child {
+function loginCard({ fingerprint, addresses, logins }: CliLogins): Child {
   return card('CLI logins', null,
     facts([['Command', h('code', {}, `kedge login ${addresses[0]} --fingerprint ${fingerprint}`)]]),
     table({
@@ -124,9 +112,9 @@ export function certificatesPage(): Page {
         title: 'Certificates', lead: 'The certificates of members and of the local administrator are renewed automatically.',
         actions: hasRole('admin') && [changeButton('Revoke by name', revokeName), changeButton('Rotate CA', rotate)],
       }),
-      hasRole('auditor') ? loaded(query('cert.list', 5000, () => read<Listing>('cert.list')), content)
+      hasRole('auditor') ? loaded(query('cert.list', 5000, () => read('cert.list')), content)
         : note('warn', 'Only an admin or an auditor can see the certificates.'),
-      hasRole('auditor') && loaded(query('login.list', 5000, () => read<Logins>('login.list')), loginCard),
+      hasRole('auditor') && loaded(query('login.list', 5000, () => read('login.list')), loginCard),
     ],
   };
 }

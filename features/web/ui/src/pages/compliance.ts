@@ -6,17 +6,12 @@ import { query, read } from '../query';
 import { Page } from '../route';
 import { hasRole } from '../state';
 import { table } from '../table';
-import { Resource } from '../types';
+import { ComplianceResult, Resource } from '../types';
 import { badge, card, changeButton, empty, heading, link, loaded, soft, withCode } from '../widgets';
 import { assessmentCard } from './assessment';
 
-interface Result {
-  kind: string; name: string; result: string; evidence: string; exempt_until: string | null; exemption_reason: string | null;
-  skipped_disks?: string[];
-}
-
-async function resultsOf(policy: string, after = ''): Promise<Result[]> {
-  const { results, next } = await read<{ results: Result[]; next: string | null }>('compliance.results', { policy, after });
+async function resultsOf(policy: string, after = ''): Promise<ComplianceResult[]> {
+  const { results, next } = await read('compliance.results', { policy, after });
   return next ? [...results, ...await resultsOf(policy, next)] : results;
 }
 
@@ -44,7 +39,7 @@ export function compliancePage(): Page {
         actions: hasRole('operator', true) && changeButton('Apply defaults', askForFixes),
       }),
       hasRole('auditor') && assessment(),
-      loaded(query('compliance', 30e3, () => read<{ resources: Resource[] }>('resource.list', { kind: 'policy' })), ({ resources }) => {
+      loaded(query('compliance', 30e3, () => read('resource.list', { kind: 'policy' })), ({ resources }) => {
         const checks = resources.filter(policy => policy.spec.effect !== 'default');
         return checks.length > 0 ? checks.map(policyCard) : empty('No policy audits or denies anything.');
       }),

@@ -70,7 +70,7 @@ function content(status: EncryptionState): Child {
       ['New volumes', status.new_volumes === 'encrypted' ? 'Encrypted' : 'Plain by default'],
       ['Unencrypted volumes', status.unencrypted_volumes.join(', ') || 'None'],
       ['VMs with unencrypted snapshots', status.unencrypted_snapshots.join(', ') || 'None'],
-      status.unencrypted_images && ['Unencrypted images (in CD-ROM drives)', status.unencrypted_images.join(', ') || 'None'],
+      ['Unencrypted images (in CD-ROM drives)', status.unencrypted_images && (status.unencrypted_images.join(', ') || 'None')],
     ])),
     h('section.card', {}, nodeTable(status.nodes)),
   ];
@@ -81,7 +81,7 @@ export function encryptionPage(): Page {
     title: 'Encryption',
     view: () => [
       heading({ title: 'Encryption', lead: 'Whether each node is encrypted, and could unlock at its last periodic check.' }),
-      loaded(query('encryption.status', 5000, () => read<EncryptionState>('encryption.status')), content),
+      loaded(query('encryption.status', 5000, () => read('encryption.status')), content),
     ],
   };
 }

@@ -28,7 +28,7 @@ export function eventList(events: ClusterEvent[], limit: number, showsObject = t
 /** The node selects by the object's ID. */
 export function eventsAbout(kind: string, name: string, limit = 12): Child {
   const result = query(`events ${kind}/${name} ${limit}`, REFRESH_MS,
-    () => read<{ events: ClusterEvent[] }>('events', { kind, name, limit }));
+    () => read('events', { kind, name, limit }));
   return loaded(result, ({ events }) => eventList(events, limit, false));
 }
 
@@ -38,7 +38,7 @@ interface Listing { events: ClusterEvent[]; hasOlder: boolean }
 async function readOlder(period: Period, newer: ClusterEvent[]): Promise<Listing> {
   const before = newer[0]?.id, parameters: Doc = { ...parametersOf(period), limit: EVENTS_MAX };
   if (before) parameters.before = before;
-  const { events } = await read<{ events: ClusterEvent[] }>('events', parameters);
+  const { events } = await read('events', parameters);
   return { events: [...events, ...newer], hasOlder: events.length === EVENTS_MAX };
 }
 

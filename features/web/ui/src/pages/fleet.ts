@@ -10,54 +10,33 @@ import { query } from '../query';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
-import { Kind } from '../types';
+import { FleetMonth, FleetOverview, FleetReport, FleetRevocation, FleetRolloutOverview, FleetSiteOverview, Kind } from '../types';
 import { badge, card, changeButton, heading, link, loaded, soft, Tone } from '../widgets';
 import { objectPage } from './resources';
-
-interface Month { month: string; lowest: number; vm: string | null; vms: number; missed: number; incidents: number }
-interface Report {
-  versions: string; nodes: number; nodes_up: number; nodes_asleep?: number;
-  vms: number; vms_running: number; vms_not_up?: number; alert: string | null; backups: string;
-  compliance: { violations: number } | null;
-  scan?: { vulnerable: number; unknown: number } | null;
-  updates?: { pending: number | null; security: number | null; reboots: number };
-  availability?: Month[];
-  failover?: string | null; risk?: string | null;
-  role: string; delegate_identity?: boolean; delegate_secrets?: boolean;
-}
-interface Result { name: string; state: string; reason: string | null; drift?: string }
-interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null; rollouts?: Result[] }
-interface Rollout {
-  name: string; state: string; ring: number | null; sites: number; passed: number; reason: string | null;
-  next_window?: string | null; revert?: boolean; failed?: number; awaits_approval?: boolean; blocked?: boolean;
-}
-interface Fleet { sites: Site[]; rollouts: Rollout[]; next: string | null }
-interface Revocation { user: string; by: string; created: string; state: string; counts: Record<string, number> }
-interface Revoked { name: string | null; state: string; sessions: number; logins: number; tokens: number; reason: string | null }
 
 const TONES: Record<string, Tone> = {
   ok: 'good', complete: 'good', warning: 'warn', critical: 'bad', offline: 'bad', stopped: 'bad', running: 'busy',
   ended: 'good', open: 'warn', unmatched: 'bad', refused: 'bad', outdated: 'bad', failed: 'bad',
 };
 
-async function load(after = ''): Promise<Fleet> {
-  const page = await rpc<Fleet>('fleet.status', { after });
+async function load(after = ''): Promise<FleetOverview> {
+  const page = await rpc('fleet.status', { after });
   return page.next ? { ...page, sites: [...page.sites, ...(await load(page.next)).sites] } : page;
 }
 
-function scanOf({ scan }: Report, site: Site): string {
+function scanOf({ scan }: FleetReport, site: FleetSiteOverview): string {
   if (!scan) return '-';
   if (scan.vulnerable) return `${scan.vulnerable} vulnerable`;
   if (scan.unknown) return `${scan.unknown} unknown`;
   return site.health === 'offline' ? 'unknown' : 'clean';
 }
 
-function reported(title: string, text: (report: Report, site: Site) => string): Column<Site> {
-  const value = (site: Site): string => site.report ? text(site.report, site) : '-';
+function reported(title: string, text: (report: FleetReport, site: FleetSiteOverview) => string): Column<FleetSiteOverview> {
+  const value = (site: FleetSiteOverview): string => site.report ? text(site.report, site) : '-';
   return { title, value, cell: site => site.health === 'offline' ? soft(value(site)) : value(site), class: 'wide' };
 }
 
-function noteOf({ health, seen, report, rollouts }: Site): string {
+function noteOf({ health, seen, report, rollouts }: FleetSiteOverview): string {
   if (health === 'offline' && seen) return `Last seen ${moment(seen)}`;
   const result = rollouts?.find(({ reason, drift }) => drift ?? reason);
   return report?.alert ?? (result ? `${result.name}: ${result.drift ?? result.reason}` : report?.risk ?? '');
@@ -76,7 +55,7 @@ function addSite(): void {
       address: { description: 'where the site reaches this hub; by default, at the addresses of its nodes', 'x-kedge-example': 'hub.example.com:7443' },
     }),
     submit: async values => {
-      const { token, expires } = await rpc<{ token: string; expires: string }>('fleet-site.token', values);
+      const { token, expires } = await rpc('fleet-site.token', values);
       invalidate();
       showOnce(`Enrol ${values.name}`, token, h('p', {}, 'Run ', h('code', {}, 'kedge fleet enrol --role operator -'),
         ` at the site, and paste this token before ${moment(expires)}. The role is the most that this hub may do there.`));
@@ -88,7 +67,7 @@ export function addSiteButton(props: Props = {}): Child {
   return !shownSite && hasRole('admin') && changeButton('Add site', addSite, props);
 }
 
-function siteTable(rows: Site[]): Child {
+function siteTable(rows: FleetSiteOverview[]): Child {
   return table({
     id: 'fleet', rows, key: row => row.name, hasFilter: true,
     empty: 'No sites. Add one to make this cluster a hub.',
@@ -112,13 +91,13 @@ function siteTable(rows: Site[]): Child {
   });
 }
 
-function rolloutAction(row: Rollout): Child {
+function rolloutAction(row: FleetRolloutOverview): Child {
   const object = { name: row.name, status: row };
   const action = row.awaits_approval ? 'approve' : row.failed || row.state === 'stopped' ? 'retry' : '';
   return !!action && actionButtons('fleet-rollout', [object], action, { class: 'small' });
 }
 
-function rolloutTable(rows: Rollout[]): Child {
+function rolloutTable(rows: FleetRolloutOverview[]): Child {
   return table({
     id: 'rollouts', rows, key: row => row.name, empty: 'No rollouts.',
     columns: [
@@ -142,7 +121,7 @@ function revoke(): void {
   });
 }
 
-function revokedTable({ sites, counts }: Revocation & { sites: Revoked[] }): Child {
+function revokedTable({ sites = [], counts }: FleetRevocation): Child {
   return [table({
     id: 'revoked', rows: sites, key: row => row.name ?? '', empty: 'No site has matched.',
     columns: [
@@ -157,18 +136,16 @@ function revokedTable({ sites, counts }: Revocation & { sites: Revoked[] }): Chi
 }
 
 function showRevocation(user: string): void {
-  const load = (): Promise<{ revocations: (Revocation & { sites: Revoked[] })[] }> => rpc('fleet.revocations', { user });
   ask({
     title: `Revocation of ${user}`, confirm: 'Send to no further site', isDestructive: true,
-    body: () => loaded(query(`fleet.revocations ${user}`, 2000, load), ({ revocations }) => revocations.map(revokedTable)),
+    body: () => loaded(query(`fleet.revocations ${user}`, 2000, () => rpc('fleet.revocations', { user })), ({ revocations }) => revocations.map(revokedTable)),
     submit: () => rpc('fleet.cancel_revocation', { user }).then(invalidate),
   });
 }
 
 function revocationCard(): Child {
-  const load = (): Promise<{ revocations: Revocation[] }> => rpc('fleet.revocations', {});
-  const rows = hasRole('auditor') && query('fleet.revocations', 5000, load).data?.revocations || [];
-  const sites = ({ counts }: Revocation): string =>
+  const rows = hasRole('auditor') && query('fleet.revocations', 5000, () => rpc('fleet.revocations')).data?.revocations || [];
+  const sites = ({ counts }: FleetRevocation): string =>
     Object.entries(counts).filter(([, n]) => n).map(([state, n]) => `${n} ${state}`).join(', ');
   return rows.length > 0 && card('Revocations', null, table({
     id: 'revocations', rows, key: row => row.user, empty: 'No revocations.',
@@ -185,7 +162,7 @@ function revocationCard(): Child {
   }));
 }
 
-function content({ sites, rollouts }: Fleet): Child {
+function content({ sites, rollouts }: FleetOverview): Child {
   const totals = [...groupBy(sites, site => site.health)].map(([health, group]) => `${group.length} ${health}`);
   return [rollouts.length > 0 && card('Rollouts', null, rolloutTable(rollouts)), card('Sites', soft(totals.join(', ')), siteTable(sites)),
     revocationCard()];
@@ -204,9 +181,9 @@ export function fleetPage(): Page {
   };
 }
 
-interface SiteMonth { site: Site; month?: Month }
+interface SiteMonth { site: FleetSiteOverview; month?: FleetMonth }
 
-function linkInto({ name, health }: Site, page: string, text: string): Child {
+function linkInto({ name, health }: FleetSiteOverview, page: string, text: string): Child {
   return shownSite || health === 'offline' ? text : h('a', { href: `?site=${encodeURIComponent(name)}#/${page}` }, text);
 }
 
@@ -215,7 +192,7 @@ function lowestCell({ site, month }: SiteMonth): Child {
   return badge(month.missed ? 'warn' : site.health === 'offline' ? 'off' : 'good', linkInto(site, 'availability', availabilityText(month.lowest)));
 }
 
-function availabilityTable({ sites }: Fleet): Child {
+function availabilityTable({ sites }: FleetOverview): Child {
   const rows = sites.flatMap((site): SiteMonth[] => {
     const months = site.report?.availability ?? [];
     return months.length > 0 ? months.map(month => ({ site, month })) : [{ site }];

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time-limited roles.
 import { canWrite, deleteButton } from '../actions';
-import { call, path } from '../api';
+import { call, path, rpc } from '../api';
 import { showOnce, STAY_OPEN, toast } from '../dialog';
 import { h } from '../dom';
 import { moment, withLocalTimes } from '../format';
@@ -34,7 +34,7 @@ function documentOf({ holder, duration, ...fields }: Doc): Doc {
 /** The server creates the login of a user who has none. */
 async function submitConsole({ user, vm, duration, reason }: Doc): Promise<unknown> {
   const json = { name: user, vm, reason, expires_sec: (DURATIONS[String(duration)] ?? 0) * 60 };
-  const { password, expires } = await call<{ password?: string; expires: string }>('POST', path('rpc', 'user.grant'), { json, isUnrepeatable: true });
+  const { password, expires = '' } = await rpc('user.grant', json, { isUnrepeatable: true });
   invalidate();
   if (!password) return toast(`User ${user} has the console of ${vm} until ${moment(expires)}, with the existing password.`);
   showOnce(`Password of ${user}`, password, h('p', {}, `The user ${user} can log in to this web UI until ${moment(expires)}, and is then deleted.`));

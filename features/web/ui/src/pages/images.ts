@@ -83,7 +83,7 @@ function askForUrl(): void {
 }
 
 async function askForCatalogImage(): Promise<void> {
-  const catalog = await rpc<{ images: { name: string }[] }>('image.catalog');
+  const catalog = await rpc('image.catalog');
   const form = parameterForm([{ name: 'name', type: 'string', required: true, description: 'the system and its release' }],
     { name: { enum: catalog.images.map(image => image.name) } }), owner = parameterForm([PROJECT], PROJECT_FIELD);
   ask({

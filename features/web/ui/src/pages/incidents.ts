@@ -3,7 +3,7 @@
 import { rpc } from '../api';
 import { Child, h } from '../dom';
 import { capitalize, count, span } from '../format';
-import { Incident, incidentLink, Incidents, lasted, noteText, REFRESH_MS, titleOf } from '../incidents';
+import { incidentLink, lasted, noteText, REFRESH_MS, titleOf } from '../incidents';
 import { parametersOf, Period, periodControls } from '../period';
 import { askFor } from '../prompt';
 import { failovers, query, read } from '../query';
@@ -11,6 +11,7 @@ import { href, Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
 import { timeline } from '../timeline';
+import { Incident, IncidentDetails, IncidentList } from '../types';
 import { badge, button, card, changeButton, heading, link, loaded, note, notFound, soft, time, withCode } from '../widgets';
 
 const LIMIT_FIRST = 100;
@@ -19,11 +20,6 @@ const NAMES_SHOWN = 3;
 const FAILOVERS_SHOWN = 30;
 const EVENTS_MARGIN_MINUTES = 5;
 const PRECISE_ENOUGH_MS = 3000;
-
-interface Interruption {
-  vm: string; deleted: boolean; from: string | null; to: string | null; start: string; end: string | null; uncertainty_ms: number; duration_ms: number;
-}
-interface Details extends Incident { interruptions: Interruption[]; timeline: { time: string; offset_ms: number; vm: string; text: string }[] }
 
 /** The selection outlives the page, so it is still there after a look at an incident. */
 let period: Period = {}, planned = false;
@@ -48,7 +44,7 @@ function incidentTable(rows: Incident[]): Child {
 export function incidentsPage(): Page {
   let limit = LIMIT_FIRST;
   const controls = periodControls(() => period, next => period = next);
-  const load = async (): Promise<Incidents> => read<Incidents>('incident.list', { ...parametersOf(period), planned, limit });
+  const load = async (): Promise<IncidentList> => read('incident.list', { ...parametersOf(period), planned, limit });
   return {
     title: 'Incidents',
     view: () => [
@@ -69,7 +65,7 @@ function eventsAddress({ start, end }: Incident): string {
   return href('events', minute(start, -EVENTS_MARGIN_MINUTES), end ? minute(end, EVENTS_MARGIN_MINUTES) : '');
 }
 
-function timelineTable(incident: Details): Child {
+function timelineTable(incident: IncidentDetails): Child {
   return table({
     id: 'timeline', rows: incident.timeline.map((row, i) => ({ ...row, i })), key: row => String(row.i), empty: '',
     columns: [
@@ -81,7 +77,7 @@ function timelineTable(incident: Details): Child {
   });
 }
 
-function interruptionTable(incident: Details): Child {
+function interruptionTable(incident: IncidentDetails): Child {
   return table({
     id: 'interruptions', rows: incident.interruptions.map((row, i) => ({ ...row, i })), key: row => String(row.i), empty: '',
     columns: [
@@ -107,7 +103,7 @@ function annotate({ id, planned: isPlanned, note: old, end }: Incident): void {
   });
 }
 
-function details(incident: Details): Child {
+function details(incident: IncidentDetails): Child {
   const moves = (failovers().data ?? []).filter(move => incident.interruptions.some(({ vm, start }) => vm === move.vm && start === move.time));
   return [
     heading({
@@ -128,7 +124,7 @@ function details(incident: Details): Child {
 }
 
 export function incidentPage(id: string): Page {
-  const load = async (): Promise<Details> => (await read<{ incident: Details }>('incident.show', { id: Number(id) })).incident;
+  const load = async (): Promise<IncidentDetails> => (await read('incident.show', { id: Number(id) })).incident;
   return {
     title: `Incident ${id}`,
     view: () => /^\d+$/.test(id) ? loaded(query(`incident.show ${id}`, REFRESH_MS, load), details) : notFound('This incident'),

@@ -4,6 +4,7 @@ import { canWrite, deleteButton } from '../actions';
 import { Child, h } from '../dom';
 import { maintenanceButton } from '../maintenance';
 import { healthView } from '../outcome';
+import { statusOf } from '../query';
 import { NEW, Page, pageOf } from '../route';
 import { unsilence } from '../silences';
 import { hasRole } from '../state';
@@ -19,7 +20,7 @@ function subjects({ spec }: Resource): string {
 }
 
 function stateCell(window: Resource): Child {
-  const { state, opens, closes } = window.status;
+  const { state, opens, closes } = statusOf('maintenance-window', window);
   if (window.health && window.health.state !== 'ready') return healthView(window);
   if (state === 'open') return [badge('busy', 'open'), soft(' until ', time(String(closes)))];
   return state === 'scheduled' ? [badge('off', 'opens'), ' ', time(String(opens))] : badge('off', 'ended');
@@ -34,7 +35,7 @@ export function windowsPage(kind: Kind): Page {
         actions: [canWrite(kind.kind) && h('a.button', { href: pageOf(kind.kind, NEW) }, 'Schedule a window'), maintenanceButton()],
       }),
       resourceTable(kind, [
-        { title: 'State', cell: stateCell, value: row => String(row.status.state), class: 'text' },
+        { title: 'State', cell: stateCell, value: row => statusOf('maintenance-window', row).state, class: 'text' },
         { title: 'Covers', cell: subjects, value: subjects, class: 'text long' },
         { title: 'Recurs', cell: row => String(row.spec.window ?? ''), class: 'text wide' },
         { title: 'Reason', cell: row => soft(String(row.spec.description ?? '')), value: row => String(row.spec.description ?? ''), class: 'text wide' },

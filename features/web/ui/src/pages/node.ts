@@ -7,7 +7,7 @@ import { disksCard } from '../disks';
 import { Child, h } from '../dom';
 import { drivesCard } from '../drives';
 import { duration } from '../format';
-import { hardwareOf, Interface, speedOf, typeOf } from '../hardware';
+import { hardwareOf, speedOf, typeOf } from '../hardware';
 import { alertsAbout, isOff, nodeState, stateBadge } from '../health';
 import { removalProgress, removeButton } from '../members';
 import { failureCard, rehearsalCard } from '../placement';
@@ -18,7 +18,7 @@ import { selftestCard } from '../selftest';
 import { hasRole, isMember } from '../state';
 import { table } from '../table';
 import { taskButton } from '../tasks';
-import { ClusterNode, Status } from '../types';
+import { ClusterNode, HostInterface, Status } from '../types';
 import { unusedFilesCard } from '../unused-files';
 import { badge, card, empty, facts, heading, joined, labels, link, loaded, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
@@ -40,10 +40,10 @@ function details(node: ClusterNode): Child {
   return facts([
     ...common, ['Uptime', machine && uptime(machine.uptime_sec)], ['Machine', [machine?.vendor, machine?.product].filter(Boolean).join(' ')],
     ['CPU', machine?.cpu_model ? `${machine.cpus} × ${machine.cpu_model}` : node.cpus || null],
-    ['Acceleration', node.accel === 'tcg' ? 'none (emulated)' : node.accel.toUpperCase()],
+    ['Acceleration', node.accel === 'tcg' ? 'none (emulated)' : node.accel?.toUpperCase()],
     ['System', machine?.system], ['Kernel', machine?.kernel], ['Version', node.agent_version],
     ['Takeover wait', node.role !== 'witness' && !!node.takeover_wait_ms && `${(node.takeover_wait_ms / 1000).toFixed(1)} s`],
-    ['Problems', node.problems.length > 0 && node.problems.map(problem => h('div', {}, problem))],
+    ['Problems', !!node.problems?.length && node.problems.map(problem => h('div', {}, problem))],
   ]);
 }
 
@@ -57,14 +57,14 @@ function summary(node: ClusterNode, status: Status): Child {
 }
 
 /** Each bond and bridge is followed by its members. */
-function nested(all: Interface[], parent: string | null = null): Interface[] {
+function nested(all: HostInterface[], parent: string | null = null): HostInterface[] {
   const isListed = (name: string | null): boolean => all.some(other => other.name === name);
   return all.filter(({ member_of }) => (isListed(member_of) ? member_of : null) === parent).flatMap(one => [one, ...nested(all, one.name)]);
 }
 
 function interfacesCard({ name: node, address }: ClusterNode): Child {
-  const isMain = ({ addresses }: Interface): boolean => addresses.some(own => own.split('/')[0] === address.replace(/:\d+$|[[\]]/g, ''));
-  const networksOn = (one: Interface): Child => joined((networks().data ?? [])
+  const isMain = ({ addresses }: HostInterface): boolean => addresses.some(own => own.split('/')[0] === address.replace(/:\d+$|[[\]]/g, ''));
+  const networksOn = (one: HostInterface): Child => joined((networks().data ?? [])
     .filter(({ name, nodes }) => name === 'lan' ? isMain(one) : nodes.some(place => place.node === node && place.device === one.name))
     .map(({ name }) => link('network', name)));
   return card('Interfaces', taskButton('create-network', { class: 'small' }), loaded(hardwareOf(node), ({ interfaces }) => table({

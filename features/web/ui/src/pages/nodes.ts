@@ -34,7 +34,7 @@ function nodeTable(status: Status): Child {
       { title: 'Name', cell: node => link('node', node.name), value: node => node.name },
       { title: 'State', cell: node => stateBadge(nodeState(node, status)), value: node => node.state },
       { title: 'Role', cell: roleOf, value: roleOf, class: 'wide' },
-      { title: 'VMs', cell: node => node.vms, value: node => node.vms, class: 'number' },
+      { title: 'VMs', cell: node => node.vms, value: node => node.vms ?? 0, class: 'number' },
       ...isMember() ? [] : loads,
       { title: 'Address', cell: node => node.address, class: 'wide' },
       { title: 'Version', cell: node => node.agent_version, class: 'wide' },

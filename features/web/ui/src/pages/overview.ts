@@ -22,8 +22,8 @@ const NAMED_VMS_MAX = 16;
 /** The reserve is an estimate: all the memory that the largest node offers to VMs. */
 function freeMemory({ nodes, vms }: Status): string {
   const hosts = nodes.filter(node => node.state === 'up' && node.role !== 'witness');
-  const budgets = hosts.map(node => node.memory_free_bytes + sum(vms.filter(vm => vm.node === node.name), vm => vm.memory_bytes));
-  const free = sum(hosts, node => node.memory_free_bytes), reserve = hosts.length > 1 ? Math.min(free, Math.max(...budgets)) : 0;
+  const budgets = hosts.map(node => (node.memory_free_bytes ?? 0) + sum(vms.filter(vm => vm.node === node.name), vm => vm.memory_bytes));
+  const free = sum(hosts, node => node.memory_free_bytes ?? 0), reserve = hosts.length > 1 ? Math.min(free, Math.max(...budgets)) : 0;
   return `${bytes(free - reserve)} free for VMs${reserve ? `, and ${bytes(reserve)} for a failover` : ''}`;
 }
 

@@ -4,11 +4,11 @@ import { createButton } from '../actions';
 import { rpc } from '../api';
 import { Child, h } from '../dom';
 import { askFor } from '../prompt';
-import { query, read } from '../query';
+import { query, read, statusOf } from '../query';
 import { go, listOf, Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
-import { Kind, Resource } from '../types';
+import { Health, Kind, PatchPlanStatus, ResourceList } from '../types';
 import { badge, changeButton, heading, link, loaded, Tone } from '../widgets';
 
 const KIND = 'patch-plan';
@@ -37,18 +37,19 @@ export function patchButton(vm?: string): Child {
   return hasRole('operator', true) && changeButton(vm ? 'Patch' : 'Patch a VM', () => askForPatch(vm), vm ? { class: 'small' } : {});
 }
 
-function noteOf({ status, health }: Resource): string {
+function noteOf({ status, health }: { status: PatchPlanStatus; health: Health }): string {
   const counts = status.started ? `${status.patched} patched, ${status.up_to_date} up to date, ${status.skipped} skipped` : '';
   const remaining = status.state === 'incomplete' ? `${counts}, ${status.incomplete} incomplete; ${status.remaining}` : undefined;
-  return String(status.progress ?? status.error ?? remaining ?? health?.reason ?? counts);
+  return status.progress ?? status.error ?? remaining ?? health.reason ?? counts;
 }
 
-function planTable({ resources }: { resources: Resource[] }): Child {
+function planTable({ resources }: ResourceList): Child {
+  const rows = resources.map(plan => ({ ...plan, status: statusOf(KIND, plan) }));
   return table({
-    id: 'patch plans', rows: resources, key: plan => plan.name, empty: 'No patch plans.',
+    id: 'patch plans', rows, key: plan => plan.name, empty: 'No patch plans.',
     columns: [
       { title: 'Name', cell: plan => link(KIND, plan.name), value: plan => plan.name },
-      { title: 'State', cell: ({ status }) => badge(TONES[String(status.state)] ?? 'off', String(status.state)) },
+      { title: 'State', cell: ({ status }) => badge(TONES[status.state] ?? 'off', status.state) },
       { title: 'Schedule', cell: ({ spec }) => String(spec.schedule ?? ''), class: 'wide' },
       { title: 'Window', cell: ({ spec }) => String(spec.window ?? ''), class: 'wide' },
       { title: 'Note', cell: noteOf, class: 'text long' },
@@ -61,7 +62,7 @@ export function patchingPage(kind: Kind): Page {
     title: 'Patching',
     view: () => [
       heading({ title: 'Patching', actions: [patchButton(), createButton(kind)] }),
-      h('section.card', {}, loaded(query('patching', 3000, () => read<{ resources: Resource[] }>('resource.list', { kind: KIND })), planTable)),
+      h('section.card', {}, loaded(query('patching', 3000, () => read('resource.list', { kind: KIND })), planTable)),
     ],
   };
 }

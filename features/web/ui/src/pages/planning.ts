@@ -6,30 +6,12 @@ import { ask } from '../dialog';
 import { Child, h } from '../dom';
 import { capitalize, count, percent } from '../format';
 import { Frame, outlines, plot, scaleOf, timeTicks } from '../plot';
-import { query } from '../query';
+import { Query, query } from '../query';
 import { Page } from '../route';
 import { invalidate, isMember, state } from '../state';
 import { table } from '../table';
+import { BalanceMove, BalanceNode, BalancePlan, CapacityForecast, MethodName, ResourceForecast, Results, UsageGroup, UsageReport } from '../types';
 import { badge, card, changeButton, copyButton, empty, facts, heading, link, loaded, note, segmented, soft } from '../widgets';
-
-interface Outlook { expected: number[]; low: number[]; high: number[]; limit_in_hours: number | null }
-interface Resource {
-  name: string; unit: string; limit: number | null; history: (number | null)[]; history_hours: number; forecast: Outlook | null;
-}
-interface Forecast { start: number; step_sec: number; history_hours_min: number; resources: Resource[] }
-interface NodeLoad { name: string; load: number; overheating: boolean; spare: boolean; replicas: number; overloaded_because: string | null }
-interface Move { vm: string; reason: string; command: string; text?: string }
-interface Balance {
-  mode: string; strategy: string; nodes: NodeLoad[]; moves: Move[];
-  replica_moves?: Move[]; applying?: boolean; moving?: string | null; failure?: string | null;
-}
-interface Finding { kind: string; name: string; finding: string; reason: string; command: string }
-interface Figures {
-  vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number; cost: number | null; availability: number | null; meets_target: boolean | null;
-  energy_kwh?: number | null;
-}
-type Group = Figures & { name: string | null };
-interface Usage { currency: string | null; availability_target: number; days: (Figures & { date: string })[]; groups: Group[] }
 
 const TITLES: Record<string, string> = { cpu: 'CPUs in use', memory: 'Assigned memory', disk: 'Fullest disk' };
 
@@ -37,19 +19,19 @@ let monthsAgo = 0;
 let label = '';
 
 /** These reports read weeks of history, so events do not refresh them. */
-function report<T>(method: string, parameters = {}): ReturnType<typeof query<T>> {
-  return query(method + JSON.stringify(parameters), 30e3, () => rpc<T>(method, parameters), null);
+function report<M extends MethodName>(method: M, parameters = {}): Query<Results[M]> {
+  return query(method + JSON.stringify(parameters), 30e3, () => rpc(method, parameters), null);
 }
 
 function figure(title: string, remark: string, frame: Omit<Frame, 'label'>, ...shapes: Child[]): Child {
   return h('figure.chart', { key: title }, h('figcaption', {}, h('b', {}, title), soft(remark)), plot({ ...frame, label: `${title}: ${remark}` }, shapes));
 }
 
-function forecastChart({ start, step_sec }: Forecast, { name, unit, limit, history, forecast }: Resource): Child {
+function forecastChart({ start, step_sec }: CapacityForecast, { name, unit, limit, history, forecast }: ResourceForecast): Child {
   if (!forecast) return null;
-  const scale = scaleOf(Math.max(limit ?? 0, ...forecast.high, ...history.map(value => value ?? 0)), unit);
+  const scale = scaleOf(Math.max(limit ?? 0, ...[...forecast.high, ...history].map(value => value ?? 0)), unit);
   const y = (value: number): string => (100 - value / scale * 100).toFixed(1);
-  const points = (values: number[]): string[] => values.map((value, i) => `${history.length + i} ${y(value)}`);
+  const points = (values: (number | null)[]): string[] => values.flatMap((value, i) => value === null ? [] : `${history.length + i} ${y(value)}`);
   const width = history.length + forecast.expected.length - 1, hours = forecast.limit_in_hours;
   const remark = hours === null ? 'stays below its limit' : `reaches its limit in ${count(Math.round(hours / 24), 'day')}`;
   return figure(TITLES[name] ?? capitalize(name), remark,
@@ -61,7 +43,7 @@ function forecastChart({ start, step_sec }: Forecast, { name, unit, limit, histo
 }
 
 function forecastCard(): Child {
-  return card('Forecast', soft('with its range; the limit is dashed'), loaded(report<Forecast>('capacity.forecast'), data =>
+  return card('Forecast', soft('with its range; the limit is dashed'), loaded(report('capacity.forecast'), data =>
     data.resources.some(resource => resource.forecast)
       ? h('div.charts', {}, data.resources.map(resource => forecastChart(data, resource)))
       : empty(`The history is too short for a forecast: it has ${data.resources[0]?.history_hours} of ${data.history_hours_min} hours.`)));
@@ -71,17 +53,17 @@ function command(row: { command: string }): Child {
   return [h('code', {}, row.command), ' ', copyButton(row.command)];
 }
 
-function nodeLoad({ name, load, overheating, spare, replicas, overloaded_because }: NodeLoad): [string, Child] {
+function nodeLoad({ name, load, overheating, spare, replicas, overloaded_because }: BalanceNode): [string, Child] {
   return [name, [percent(load), ' ', overheating && badge('warn', 'overheating'),
     overloaded_because && soft(`stays above the threshold: ${overloaded_because}`),
     spare && soft(`can be switched off once its VMs${replicas ? ' and replicas' : ''} have moved`)]];
 }
 
-function movesOf({ moves, replica_moves = [] }: Balance): Move[] {
+function movesOf({ moves, replica_moves = [] }: BalancePlan): BalanceMove[] {
   return [...moves, ...replica_moves];
 }
 
-function balanceButton(balance?: Balance): Child {
+function balanceButton(balance?: BalancePlan): Child {
   if (!balance || balance.applying === undefined || !canWrite('vm') || (!balance.applying && movesOf(balance).length === 0)) return null;
   const cancel = balance.applying;
   return changeButton(cancel ? 'Stop moving' : 'Make these moves', () => ask({
@@ -93,7 +75,7 @@ function balanceButton(balance?: Balance): Child {
 }
 
 function balanceCard(): Child {
-  const result = query('balance.show', 10e3, () => rpc<Balance>('balance.show'));
+  const result = query('balance.show', 10e3, () => rpc('balance.show'));
   return card('Balancing', balanceButton(result.data), loaded(result, balance => [
     h('div.spread', {}, facts([['Mode', `${balance.mode}, ${balance.strategy}`], ...balance.nodes.map(nodeLoad)])),
     balance.moving ? note('busy', `Moving ${balance.moving}.`) : balance.failure && note('warn', `Could not move ${balance.failure}.`),
@@ -107,7 +89,7 @@ function balanceCard(): Child {
 }
 
 function adviceCard(): Child {
-  const result = report<{ advice: Finding[]; vms_with_short_history: number }>('advice.list'), unknown = result.data?.vms_with_short_history;
+  const result = report('advice.list'), unknown = result.data?.vms_with_short_history;
   return card('Advice', !!unknown && soft(`too little history for ${count(unknown, 'VM')}`), loaded(result, ({ advice }) => table({
     id: 'advice', rows: advice, key: row => `${row.kind} ${row.name}`, empty: 'No findings.',
     columns: [
@@ -121,7 +103,7 @@ function adviceCard(): Child {
 const AMOUNTS = [['cost', 'Cost'], ['vcpu_hours', 'vCPU hours'], ['memory_gib_hours', 'Memory GiB hours'], ['disk_gib_hours', 'Disk GiB hours'],
   ['energy_kwh', 'Energy (kWh)']] as const;
 
-function usageView({ currency, availability_target, days, groups }: Usage): Child {
+function usageView({ currency, availability_target, days, groups }: UsageReport): Child {
   const amounts = AMOUNTS.filter(([key]) => key !== 'cost' || currency !== null)
     .filter(([key]) => key !== 'energy_kwh' || days.some(day => day.energy_kwh))
     .map(([key, title]) => ({ key, title: key === 'cost' && currency ? `Cost (${currency})` : title }));
@@ -132,11 +114,11 @@ function usageView({ currency, availability_target, days, groups }: Usage): Chil
       return figure(title, 'per day', { width: Math.max(3, days.length), scale, unit: 'count', ticks },
         h('path.bars', { d: values.map((value, i) => `M${i + 0.1} 100v${-value / scale * 100}h0.8V100z`).join('') }));
     })),
-    table<Group>({
+    table<UsageGroup>({
       id: 'usage', rows: groups, key: row => JSON.stringify(row.name), empty: 'No usage in this month.',
       columns: [
         { title: label || 'Project', cell: row => row.name ?? soft('other'), value: row => row.name ?? '' },
-        ...amounts.map(({ key, title }) => ({ title, cell: (row: Group) => row[key]?.toFixed(2), value: (row: Group) => row[key] ?? 0 })),
+        ...amounts.map(({ key, title }) => ({ title, cell: (row: UsageGroup) => row[key]?.toFixed(2), value: (row: UsageGroup) => row[key] ?? 0 })),
         {
           title: `Availability (target ${availability_target}%)`,
           cell: row => row.availability !== null && badge(row.meets_target ? 'good' : 'warn', `${row.availability}%${row.meets_target ? '' : ', missed'}`),
@@ -153,7 +135,7 @@ function usageCard(): Child {
     h('select', { 'aria-label': 'Group by', onchange: event => label = event.target.value },
       ['', ...names].map(name => h('option', { value: name, selected: name === label }, name ? `By label ${name}` : 'By project'))),
     segmented('Month', [2, 1, 0].map((ago): [number, string] => [ago, month(ago)]), monthsAgo, ago => monthsAgo = ago),
-  ], loaded(report<Usage>('usage.report', { month: month(monthsAgo), by: label ? `label:${label}` : 'project' }), usageView));
+  ], loaded(report('usage.report', { month: month(monthsAgo), by: label ? `label:${label}` : 'project' }), usageView));
 }
 
 export function planningPage(): Page {

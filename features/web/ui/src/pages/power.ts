@@ -18,7 +18,7 @@ const OPERATIONS = {
     title: 'Site shutdown', label: 'Shut down the site', cancel: 'site.resume',
     text: 'All VMs shut down, and then the nodes power off. The VMs start again when someone powers the nodes on.',
   },
-};
+} as const;
 
 function operationCard(operation: Power['operation'], { cluster, power }: Status): Child {
   const { title, label, cancel, text } = OPERATIONS[operation];
@@ -26,8 +26,8 @@ function operationCard(operation: Power['operation'], { cluster, power }: Status
     title, confirm: label, isDestructive: true, text: () => h('p', {}, text), fields: () => ({ confirmation: confirmationField(cluster) }),
     submit: async values => {
       checkConfirmation(cluster, values);
-      const { manual } = await rpc<{ manual?: string[] }>(`site.${operation}`, { confirm: true });
-      if (manual?.length) toast(`Power off ${manual.join(', ')} by hand when the VMs have stopped.`, true);
+      const result = await rpc(`site.${operation}`, { confirm: true }), manual = 'manual' in result ? result.manual : [];
+      if (manual.length > 0) toast(`Power off ${manual.join(', ')} by hand when the VMs have stopped.`, true);
     },
   });
   const control = power?.active && power.operation === operation

@@ -9,11 +9,11 @@ import { State, stateBadge } from '../health';
 import { isActive, jobDetail } from '../jobs';
 import { resources } from '../query';
 import { listOf, Page, pageOf } from '../route';
-import { Measurement, siteJobs, siteNeeds, SiteObject, SiteVm, siteVms, standbys } from '../site/data';
+import { siteJobs, siteNeeds, SiteVm, siteVms, standbys } from '../site/data';
 import { planActions } from '../site/operations';
 import { hasRole } from '../state';
 import { table } from '../table';
-import { Kind, Resource, Status } from '../types';
+import { Kind, Resource, SiteObject, SiteRecord, Status } from '../types';
 import { ago, card, copyButton, empty, heading, link, loaded, note, soft, withCode } from '../widgets';
 
 const RECENT_JOBS = 3;
@@ -49,7 +49,7 @@ function remark({ problem, diverged, snapshot, kind, name, skipped_disks: skippe
   ];
 }
 
-function measured(value: Measurement | null): Child {
+function measured(value: SiteRecord | null): Child {
   return [ago(value?.time ?? null), value && h('small.detail', {}, `running after ${duration(value.duration_ms)}`)];
 }
 

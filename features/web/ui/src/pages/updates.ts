@@ -4,26 +4,18 @@ import { messageOf, rpc } from '../api';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { askFor } from '../prompt';
-import { query, resources } from '../query';
+import { query, resources, statusOf } from '../query';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
-import { Kind, Resource } from '../types';
+import { Kind, NodeVersions, Resource, SiteVersions } from '../types';
 import { badge, card, changeButton, heading, link, loaded, segmented, soft, time, Tone, withCode } from '../widgets';
-
-interface Software {
-  name: string; version: string | null; available: string | null; os: string | null; kernel: string | null; qemu: string | null;
-  pending: number | null; security: number | null; needs_reboot: boolean; is_checking: boolean; problem: string | null;
-  image_age_sec?: number | null; previous?: string | null;
-}
-
-interface Versions { nodes: Software[]; witness?: { name: string; version: string | null } }
 
 const KIND = 'host-update', MANUAL = 'manual', SCHEDULED = 'scheduled';
 const TONES: Record<string, Tone> = { done: 'good', failed: 'bad', waiting: 'off', idle: 'off' };
 const LOGS: [string, string][] = [['kedge', 'Kedge'], ['updates', 'Updates'], ['kernel', 'Kernel'], ['system', 'System']];
 
-function stateOf(node: Software): Child {
+function stateOf(node: NodeVersions): Child {
   if (node.is_checking) return badge('busy', 'checking');
   if (node.needs_reboot) return badge('warn', 'reboot required');
   if (node.security) return badge('warn', 'security fixes');
@@ -32,12 +24,12 @@ function stateOf(node: Software): Child {
   return node.security === null ? badge('off', 'security fixes unknown') : badge('good', 'up to date');
 }
 
-function versionOf(node: Software): Child {
+function versionOf(node: NodeVersions): Child {
   const notes = [node.image_age_sec && `built ${Math.floor(node.image_age_sec / 86400)} days ago`, node.previous && `previous: ${node.previous}`];
   return [node.version, ...notes.map(note => note ? h('small.detail', {}, note) : null)];
 }
 
-function softwareTable({ nodes }: { nodes: Software[] }): Child {
+function softwareTable({ nodes }: { nodes: NodeVersions[] }): Child {
   return table({
     id: 'software', rows: nodes, key: node => node.name, empty: 'No nodes.',
     columns: [
@@ -54,20 +46,21 @@ function softwareTable({ nodes }: { nodes: Software[] }): Child {
   });
 }
 
-function witnessLine({ witness }: Versions): Child {
+function witnessLine({ witness }: SiteVersions): Child {
   return witness && h('p', {}, 'The witness ', link('node', witness.name),
     witness.version ? ` runs ${witness.version}.` : ' has not reported its version.', ' It is upgraded by hand.');
 }
 
 function updateTable(updates: Resource[]): Child {
+  const rows = updates.map(update => ({ ...update, status: statusOf(KIND, update) }));
   return table({
-    id: 'host updates', rows: updates, key: update => update.name, empty: 'No update has been requested.',
+    id: 'host updates', rows, key: update => update.name, empty: 'No update has been requested.',
     columns: [
       { title: 'Name', cell: update => link(KIND, update.name) },
-      { title: 'State', cell: ({ status }) => badge(TONES[String(status.state)] ?? 'busy', String(status.state)) },
-      { title: 'Version', cell: ({ status }) => String(status.target ?? '') },
-      { title: 'Next run', cell: ({ status }) => status.next_run ? time(String(status.next_run)) : '', class: 'wide' },
-      { title: 'Note', cell: ({ health, status }) => withCode(health?.reason || (status.left_out ? `A run was left out: ${String(status.left_out)}` : '')), class: 'text long' },
+      { title: 'State', cell: ({ status }) => badge(TONES[status.state] ?? 'busy', status.state) },
+      { title: 'Version', cell: ({ status }) => status.target ?? '' },
+      { title: 'Next run', cell: ({ status }) => status.next_run ? time(status.next_run) : '', class: 'wide' },
+      { title: 'Note', cell: ({ health, status }) => withCode(health?.reason || (status.left_out ? `A run was left out: ${status.left_out}` : '')), class: 'text long' },
     ],
   });
 }
@@ -84,7 +77,7 @@ function askForUpdate(): void {
     }),
     submit: async values => {
       const name = values.schedule ? SCHEDULED : MANUAL;
-      const last = (await rpc<{ resources: Resource[] }>('resource.list', { kind: KIND })).resources.find(update => update.name === name);
+      const last = (await rpc('resource.list', { kind: KIND })).resources.find(update => update.name === name);
       const attempt = last ? Number(last.spec.attempt ?? 1) + (name === MANUAL ? 1 : 0) : 1;
       await rpc('resource.apply', { documents: [{ kind: KIND, name, ...values, attempt }] });
       invalidate();
@@ -92,7 +85,7 @@ function askForUpdate(): void {
   });
 }
 
-function checkNow(nodes: Software[]): Promise<void> {
+function checkNow(nodes: NodeVersions[]): Promise<void> {
   return Promise.all(nodes.map(({ name }) => rpc('node.check_updates', { node: name }))).then(invalidate, error => toast(messageOf(error), true));
 }
 
@@ -100,7 +93,7 @@ export function updatesPage(kind: Kind): Page {
   return {
     title: 'Updates',
     view: () => {
-      const software = query('site.versions', 3000, () => rpc<Versions>('site.versions'));
+      const software = query('site.versions', 3000, () => rpc('site.versions'));
       const reporting = software.data?.nodes.filter(node => node.os) ?? [];
       return [
         heading({
@@ -125,7 +118,7 @@ export function journalCard(node: string): () => Child {
     clicked = Date.now();
   };
   const lines = (): Child => loaded(
-    query(`node.logs ${node} ${log}`, 3600e3, () => rpc<{ text: string }>('node.logs', { node, log }), clicked),
+    query(`node.logs ${node} ${log}`, 3600e3, () => rpc('node.logs', { node, log }), clicked),
     ({ text }) => h('div.scrolled', { tabindex: 0 }, h('pre.log', {}, text)));
   return () => hasRole('admin') && card('Journal', segmented('Log', LOGS, log, choose), log ? lines() : h('p', {}, soft('Choose a log to read its last 200 lines.')));
 }

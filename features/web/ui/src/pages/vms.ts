@@ -112,7 +112,7 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
         ['Health', guestHealth(vm, object)],
         ...uptimeFacts(vm),
         ['Last backup', lastBackup(vm, status)],
-        ['Last exit', image && (vm.program_ended ?? vm.reason.startsWith('the program ')) && capitalize(vm.reason)],
+        ['Last exit', image && vm.program_ended && capitalize(vm.reason)],
         ['Project', vm.project !== 'default' && vm.project],
         ['Address', vm.answers_at], ['vCPUs', sizeCell(vm, 'vcpus')], ['Memory', sizeCell(vm, 'memory')],
         ...waitFacts(vm),

@@ -95,7 +95,7 @@ function details(volume: Volume): Child {
   return h('div.columns', {},
     h('div', {},
       card('Replicas', null, table({
-        id: 'replicas', rows: volume.replicas, key: r => r.node, empty: 'No replicas.',
+        id: 'replicas', rows: volume.replicas, key: r => r.node ?? '', empty: 'No replicas.',
         columns: [
           { title: 'Node', cell: r => [link('node', r.node), r.primary && soft(' primary')] },
           { title: 'State', cell: r => badge(replicaState(r) === 'in-sync' ? 'good' : r.state === 'damaged' ? 'bad' : ['stale', 'in-sync'].includes(r.state) ? 'warn' : 'busy', r.kept ? 'kept' : replicaState(r)) },

@@ -9,6 +9,7 @@ import { query, read } from '../query';
 import { listOf, Page } from '../route';
 import { hasRole } from '../state';
 import { Column, table } from '../table';
+import { ScannedSystem, ScanReport } from '../types';
 import { ago, badge, changeButton, empty, heading, link, loaded } from '../widgets';
 import { patchButton } from './patching';
 
@@ -16,20 +17,16 @@ const COUNTS = ['high', 'medium', 'unrated', 'low', 'unfixed'] as const;
 const TONES = { clean: 'good', vulnerable: 'warn', unknown: 'off' } as const;
 
 type Count = typeof COUNTS[number];
-interface System extends Partial<Record<Count, number>> {
-  kind: string; name: string; result: keyof typeof TONES; reason: string | null; skipped: string | null; findings?: string[];
-}
-interface Results { enabled: boolean; scanned: string | null; systems: System[] }
 
-function findingsOf({ reason, findings: [worst, ...others] = [] }: System): Child {
+function findingsOf({ reason, findings: [worst, ...others] = [] }: ScannedSystem): Child {
   return others.length > 0 ? h('details', {}, h('summary', {}, worst), others.map(text => h('div', {}, text))) : worst ?? reason;
 }
 
-function countColumn(key: Count): Column<System> {
+function countColumn(key: Count): Column<ScannedSystem> {
   return { title: capitalize(key), cell: row => row[key], value: row => row[key] ?? -1, class: 'number wide' };
 }
 
-function systemTable({ enabled, systems }: Results): Child {
+function systemTable({ enabled, systems }: ScanReport): Child {
   if (!enabled) return empty('Scans are not configured. ', hasRole('admin') && h('a', { href: listOf('vulnerability-scan') }, 'Set them up'));
   return table({
     id: 'vulnerabilities', rows: systems, key: row => `${row.kind}/${row.name}`, empty: 'No VM is selected.',
@@ -51,7 +48,7 @@ export function vulnerabilitiesPage(): Page {
   return {
     title: 'Vulnerabilities',
     view: () => {
-      const results = query('vulnerabilities', 10e3, () => read<Results>('compliance.vulnerabilities'));
+      const results = query('vulnerabilities', 10e3, () => read('compliance.vulnerabilities'));
       return [
         heading({
           title: 'Vulnerabilities', lead: results.data?.scanned && ['Scanned ', ago(results.data.scanned), '.'],

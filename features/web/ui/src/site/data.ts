@@ -2,42 +2,20 @@
 // The VMs and volumes of recovery plans, as this site sees them.
 import { jobs, query, Query, read, resources } from '../query';
 import { kindNamed } from '../state';
-import { Job } from '../types';
+import { Job, SiteMember, SiteMembers } from '../types';
 
 export const SITE_JOB = 'backup-site';
 
-export interface Measurement { time: string; duration_ms: number }
+export type SiteVm = SiteMember & { kind: 'vm' | 'volume' };
 
-export interface SiteVm {
-  plan: string; name: string; state: 'active' | 'conflict' | 'leaving' | 'missing' | 'syncing' | 'ready' | 'testing';
-  /** The name of its backups. */
-  subject: string;
-  kind: 'vm' | 'volume';
-  point_time: string | null;
-  /** With an `rpo`: how far the standby is behind, what an unplanned failover would lose, and why no deltas flow. */
-  rpo_ms?: number | null; lag_ms?: number | null; lag_is_estimate?: boolean; loss?: string | null; delta_error?: string | null;
-  /** The other site has handed it over to this one. */
-  released: boolean;
-  /** This site has handed it over, and the other has not taken it yet. */
-  handed_over: boolean;
-  diverged: boolean; snapshot: string | null; problem: string | null; blocked?: boolean; unverified?: boolean;
-  last_test: Measurement | null; last_failover: Measurement | null;
-  skipped_disks?: string[];
-}
-
-export interface Remark { plan: string; kind: string; name: string; problem: string | null }
-/** What the VMs of a plan need. */
-export interface SiteObject extends Remark { state: 'carried' | 'own' | 'missing'; blocked: boolean }
-interface Needs { objects?: SiteObject[]; remarks?: Remark[] }
-
-export function siteNeeds(): Query<Needs> {
-  return query('site.needs', 5000, () => read<Needs>('site.vms'));
+export function siteNeeds(): Query<SiteMembers> {
+  return query('site.needs', 5000, () => read('site.vms'));
 }
 
 /** The volumes come first, as in a failover. */
 export function siteVms(): Query<SiteVm[]> {
   return query('site.vms', 2000, async () => {
-    const { vms, volumes = [] } = await read<{ vms: SiteVm[]; volumes?: SiteVm[] }>('site.vms');
+    const { vms, volumes } = await read('site.vms');
     return [...volumes.map((row): SiteVm => ({ ...row, kind: 'volume' })), ...vms.map((row): SiteVm => ({ ...row, kind: 'vm' }))];
   });
 }

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The choice of an earlier point for a test or an unplanned failover.
 import { rpc } from '../api';
-import type { Listing, Point } from '../backup/data';
 import { Child, h } from '../dom';
 import { age, moment } from '../format';
 import { Fields } from '../prompt';
 import { query, Query, resources } from '../query';
 import { kindNamed } from '../state';
-import { Doc } from '../types';
+import { Doc, Point } from '../types';
 import { loaded } from '../widgets';
 import { SiteVm } from './data';
 
@@ -23,7 +22,7 @@ function pointsOf(plan: string, standbys: SiteVm[]): Query<Points> {
   return query(`site points ${plan}`, LISTING_MAX_AGE_MS, async () => {
     const all: Points = new Map();
     for (const { subject } of standbys) {
-      const { points } = await rpc<Listing>('backup.points', { name: subject, target: spec.target, cluster: spec.peer });
+      const { points } = await rpc('backup.points', { name: subject, target: spec.target, cluster: spec.peer });
       all.set(subject, points.filter(point => !point.snapshot?.startsWith('before-rollback-')));
     }
     return all;

@@ -10,22 +10,15 @@ import { askFor, checkConfirmation, confirmationField } from '../prompt';
 import { query, Query, read } from '../query';
 import { invalidate } from '../state';
 import { projectColumns, table } from '../table';
-import { Effect } from '../types';
+import { DeletedVm, DeletedVmList } from '../types';
 import { ago, badge, card, changeButton, joined, link, note, soft } from '../widgets';
-
-interface DeletedVm {
-  name: string; uuid: string; project: string; deleted: string; deleted_by: string; run: boolean; obstacle: string | null;
-  erase_at: string | null; erase_snapshots: boolean; volumes: { name: string; size: number; erase: boolean }[];
-}
-
-interface Deleted { available: boolean; vms: DeletedVm[] }
 
 const PARTS: Record<string, string> = {
   addresses: 'its former IP addresses', networks: 'its NICs', cdrom: 'its CD-ROM drives', passthrough: 'its devices', placement: 'its placement rules',
 };
 
-export function deletedVms(): Query<Deleted> {
-  return query('vm.deleted', 30e3, () => read<Deleted>('vm.deleted'));
+export function deletedVms(): Query<DeletedVmList> {
+  return query('vm.deleted', 30e3, () => read('vm.deleted'));
 }
 
 /** Snapshots in the cluster and the backups of a namesake do not count. */
@@ -71,7 +64,7 @@ function undelete({ name, uuid, run }: DeletedVm): void {
     }),
     submit: async values => {
       const request = { name: uuid, no_start: !values.start, without: [...refused].filter(part => values[part]) };
-      const { effects = [] } = await rpc<{ effects?: Effect[] }>('vm.undelete', request).catch((error: unknown) => {
+      const { effects = [] } = await rpc('vm.undelete', request).catch((error: unknown) => {
         const [field, part] = fieldOf(error).split('.');
         if (field !== 'without' || !part) throw error;
         refused.add(part);
@@ -125,16 +118,16 @@ export function formerUser(volume: string): Child {
 }
 
 export function deletedCard(): Child {
-  const rows = [...deletedVms().data?.vms ?? []].sort((a, b) => b.deleted.localeCompare(a.deleted));
+  const rows = [...deletedVms().data?.vms ?? []].sort((a, b) => (b.deleted ?? '').localeCompare(a.deleted ?? ''));
   return rows.length > 0 && card('Deleted VMs', null, table({
     id: 'deleted-vms', rows, key: vm => vm.uuid, empty: '',
     columns: [
       {
         title: 'Name', value: vm => vm.name,
-        cell: vm => [vm.name, h('div', {}, h('small.narrow', {}, soft(`deleted ${moment(vm.deleted)}`))), vm.obstacle && h('small.detail', {}, capitalize(vm.obstacle))],
+        cell: vm => [vm.name, vm.deleted && h('div', {}, h('small.narrow', {}, soft(`deleted ${moment(vm.deleted)}`))), vm.obstacle && h('small.detail', {}, capitalize(vm.obstacle))],
       },
       ...projectColumns(rows),
-      { title: 'Deleted', cell: vm => [ago(vm.deleted), soft(` by ${vm.deleted_by}`)], value: vm => vm.deleted, class: 'wide' },
+      { title: 'Deleted', cell: vm => [ago(vm.deleted), soft(` by ${vm.deleted_by}`)], value: vm => vm.deleted ?? '', class: 'wide' },
       { title: 'Disks', cell: vm => joined(vm.volumes.map(({ name }) => link('volume', name))), class: 'wide text' },
       { title: 'Data', cell: vm => fate(vm.erase_at) },
       { title: '', cell: actions, class: 'number' },

@@ -5,19 +5,13 @@ import { Child, h } from '../dom';
 import { bytes } from '../format';
 import { guideAddress } from '../help';
 import { query } from '../query';
-import { Vm } from '../types';
+import { GuestFileSystem, Vm, VmInside } from '../types';
 import { ago, badge, card, empty, facts, meter, soft } from '../widgets';
 
 const REFRESH_MS = 10e3;
 
-interface FileSystem { mount: string; used_bytes: number; total_bytes: number; space: 'fine' | 'low' | 'full' }
-interface Inside {
-  time: string | null; os: string | null; kernel: string | null; memory_bytes?: number; memory_available_bytes?: number;
-  file_systems: FileSystem[]; console: string | null;
-}
-
-function inside(name: string): Inside | undefined {
-  const { data, error } = query(`vm.inside ${name}`, REFRESH_MS, () => rpc<Inside>('vm.inside', { name }));
+function inside(name: string): VmInside | undefined {
+  const { data, error } = query(`vm.inside ${name}`, REFRESH_MS, () => rpc('vm.inside', { name }));
   return error ? undefined : data;
 }
 
@@ -25,7 +19,7 @@ function use(label: string, used: number, total: number, warning?: Child): Child
   return h('div.use', {}, meter(used, total, label), h('span', {}, bytes(used), soft(` of ${bytes(total)} `), warning));
 }
 
-function fileSystemRow({ mount, used_bytes, total_bytes, space }: FileSystem): [string, Child] {
+function fileSystemRow({ mount, used_bytes, total_bytes, space }: GuestFileSystem): [string, Child] {
   return [mount, use(mount, used_bytes, total_bytes, space !== 'fine' && badge(space === 'full' ? 'bad' : 'warn', space === 'full' ? 'full' : 'nearly full'))];
 }
 

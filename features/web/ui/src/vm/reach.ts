@@ -9,21 +9,14 @@ import { capitalize } from '../format';
 import { askFor } from '../prompt';
 import { query } from '../query';
 import { table } from '../table';
-import { Doc } from '../types';
+import { Doc, DroppedPacket, ReachDiagnosis, ReachStep } from '../types';
 import { badge, button, card, note, soft, Tone, withCode } from '../widgets';
 
 const DROPS_MAX_AGE_MS = 10_000;
 
-interface Step { step: string; result: 'passed' | 'unverified' | 'failed'; text: string }
-interface Diagnosis { reachable: 'yes' | 'unverified' | 'no'; step: string | null; steps: Step[] }
-interface Drop {
-  nic: number; network: string; age_seconds: number; direction: string; protocol: string | null;
-  source: string; destination: string | null; port: number | null; text: string;
-}
+const TONES: Record<ReachStep['result'], Tone> = { passed: 'good', unverified: 'warn', failed: 'bad' };
 
-const TONES: Record<Step['result'], Tone> = { passed: 'good', unverified: 'warn', failed: 'bad' };
-
-function diagnosisView({ reachable, step, steps }: Diagnosis): Child {
+function diagnosisView({ reachable, step, steps }: ReachDiagnosis): Child {
   return h('div.outcome', { role: 'status' },
     reachable === 'yes' ? note('good', 'The traffic passes.')
       : reachable === 'no' ? note('bad', `The traffic fails at the step “${step}”.`) : note('warn', `No step fails, but “${step}” is unverified.`),
@@ -38,7 +31,7 @@ function diagnosisView({ reachable, step, steps }: Diagnosis): Child {
 }
 
 function testConnection(name: string): void {
-  let shown: Diagnosis | undefined, asked = fingerprint({});
+  let shown: ReachDiagnosis | undefined, asked = fingerprint({});
   askFor({
     title: 'Test a connection', confirm: 'Test', required: ['host'],
     text: () => h('p', {}, `Kedge sends real packets to ${name} and in its name, and reports the first step that fails.`),
@@ -52,20 +45,20 @@ function testConnection(name: string): void {
     submit: async values => {
       const { direction, host, port, protocol } = values;
       shown = undefined;
-      shown = await rpc<Diagnosis>('vm.reach', { name, host: String(host).trim(), inbound: direction === 'inbound', ...port ? { port: Number(port), protocol } : {} });
+      shown = await rpc('vm.reach', { name, host: String(host).trim(), inbound: direction === 'inbound', ...port ? { port: Number(port), protocol } : {} });
       asked = fingerprint(values);
       return STAY_OPEN;
     },
   });
 }
 
-function packetOf({ protocol, source, destination, port }: Drop): string {
+function packetOf({ protocol, source, destination, port }: DroppedPacket): string {
   return destination ? `${protocol} from ${source} to ${destination}${port ? ` port ${port}` : ''}` : `frame from ${source}`;
 }
 
 /** An error is no alarm: the VM may be moving. */
 export function lostTrafficCard(name: string): Child {
-  const { data, error } = query(`drops ${name}`, DROPS_MAX_AGE_MS, () => rpc<{ drops: Drop[] }>('vm.drops', { name }));
+  const { data, error } = query(`drops ${name}`, DROPS_MAX_AGE_MS, () => rpc('vm.drops', { name }));
   return card('Last drops', canWrite('vm') && button('Test a connection', () => testConnection(name), { class: 'small' }),
     !data ? h('p', {}, soft(error ? capitalize(error) : 'Loading…')) : table({
       id: 'drops', rows: data.drops, key: drop => `${drop.nic} ${packetOf(drop)} ${drop.text}`, empty: 'No packet was dropped recently.',

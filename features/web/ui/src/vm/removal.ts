@@ -2,7 +2,7 @@
 // Deletes VMs. On request, the cluster erases their volumes and snapshots a day later, or immediately.
 import { impactOf } from '../actions';
 import { call, path, rpc } from '../api';
-import { backups, BUILTIN, isOwn, listing, Point, vmOf } from '../backup/data';
+import { backups, BUILTIN, isOwn, listing, vmOf } from '../backup/data';
 import { runBatch, selectionView, subjectText } from '../batch';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
@@ -12,7 +12,7 @@ import { askFor, checkConfirmation } from '../prompt';
 import { Query, resources } from '../query';
 import { go, listOf, pageOf } from '../route';
 import { hasRole, invalidate, kindNamed } from '../state';
-import { Doc, Effect, Resource, Vm } from '../types';
+import { Doc, Effect, Point, Resource, Vm } from '../types';
 import { empty, note, soft } from '../widgets';
 import { backupNote, deletedVms, lossList } from './deleted';
 import { volumesOf } from './operations';

@@ -3,13 +3,13 @@
 import { Child } from '../dom';
 import { latency, percent } from '../format';
 import { top } from '../query';
-import { Vm, Waits } from '../types';
+import { Vm, VmLoad } from '../types';
 import { note, soft } from '../widgets';
 
 /** Of the time. */
 const NOTABLE = 0.1;
 
-function waitsOf(vm: Vm): Waits {
+function waitsOf(vm: Vm): Partial<VmLoad> {
   return (vm.state === 'running' ? top()?.vms.find(row => row.name === vm.name) : undefined) ?? {};
 }
 

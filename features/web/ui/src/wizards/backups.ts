@@ -5,6 +5,7 @@ import { targets } from '../backup/data';
 import { keyAdvice, saveKey, testTarget } from '../backup/operations';
 import { Child, h } from '../dom';
 import { count } from '../format';
+import { statusOf } from '../query';
 import { href } from '../route';
 import { state } from '../state';
 import { Doc, Vm } from '../types';
@@ -218,7 +219,7 @@ async function run(answers: Answers, work: Work): Promise<Outcome> {
   };
   work.begin('Testing the storage from every node');
   const test = await (answers.existing ? schedule() : work.trial(storageDocuments(answers), schedule));
-  const isKeySaved = targets()?.some(({ name, status }) => name === answers.existing && status.key_saved);
+  const isKeySaved = targets()?.some(target => target.name === answers.existing && statusOf('backup-target', target).key_saved);
   return { name: answers.name, message: 'Backups are scheduled', page: href('backups'), view: isKeySaved ? undefined : resultView(target, test) };
 }
 

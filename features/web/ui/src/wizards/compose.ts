@@ -29,7 +29,7 @@ export function composeSource(): Source {
       yield { name: 'variables', label: 'Variables', type: 'lines', example: 'TAG=1.27', isOptional: true, isExact: true, help: 'As in .env.' };
     },
     async plan({ compose, variables, published, project, stack: name }) {
-      const { encrypts = false } = await rpc<{ encrypts?: boolean }>('vm.files', { name: 'none' });
+      const { encrypts = false } = await rpc('vm.files', { name: 'none' });
       stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published, encrypts } });
       stack.documents = stack.documents.map(document => ({ ...document, project }));
       return dryRun(stack);

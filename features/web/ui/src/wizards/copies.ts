@@ -6,9 +6,10 @@ import { vmNamed } from '../backup/data';
 import { COPY_TEXT } from '../backup/operations';
 import { h } from '../dom';
 import { bytes, capitalize, count, sum } from '../format';
+import { statusOf } from '../query';
 import { listOf, pageOf } from '../route';
 import { state } from '../state';
-import { Doc } from '../types';
+import { Doc, OvaImportStatus } from '../types';
 import { Chosen, examine, nameOfFile, uploadFile, withAdvice } from '../upload';
 import { note } from '../widgets';
 import { Answers, checkUrl, freeName, Option, optionsOf } from './fields';
@@ -16,8 +17,6 @@ import { ENCRYPTED, networkField, networkOptions, NO_NETWORK, Source, START, vmN
 import { projectQuestion } from './project';
 import { Questions } from './wizard';
 import { dryRun, Work } from './work';
-
-interface Import { state: string; job: string | null; error: string | null; warning?: string; left_out?: string[] }
 
 const LOCATIONS: Option[] = [['upload', 'On this computer'], ['url', 'On a web server']];
 const DEFINITION = /\.(ovf|vmx|conf|xml)$/i, DISK = /\.(qcow2|img|raw|vmdk|vhdx?|vdi)$/i;
@@ -79,8 +78,8 @@ function importDocuments(answers: Answers): Doc[] {
   }];
 }
 
-async function importResult(name: string, work: Work): Promise<Import | false> {
-  const { status } = await rpc<{ status: Import }>('resource.get', { kind: 'ova-import', name });
+async function importResult(name: string, work: Work): Promise<OvaImportStatus | false> {
+  const status = statusOf('ova-import', await rpc('resource.get', { kind: 'ova-import', name }));
   if (status.error) throw new Error(status.error);
   if (status.state === 'imported') return status;
   if (status.job) await work.showJob(status.job);
@@ -161,10 +160,10 @@ export function ovaSource(): Source {
       const { name = '', url } = answers, sha256 = url || !chosen ? answers.sha256 : await uploadFile(chosen.file, work);
       work.begin(`Importing ${name}`);
       const imported = work.trial(importDocuments({ ...answers, sha256 }), () => work.poll(() => importResult(name, work)));
-      const { left_out: omitted = [], warning } = await (url ? imported : imported.catch(withAdvice(work)));
+      const { left_out: omitted, warning } = await (url ? imported : imported.catch(withAdvice(work)));
       if (!url) await rpc('delete', { kind: 'ova-import', name }).catch(() => {}); // without its file, it only blocks the name
       const isOneVm = await rpc('resource.get', { kind: 'vm', name }).then(() => true, () => false);
-      const notes = [capitalize(warning ?? ''), differences(omitted)].filter(Boolean);
+      const notes = [capitalize(warning ?? ''), Array.isArray(omitted) && differences(omitted.map(String))].filter(Boolean);
       return {
         name, message: `Imported ${name}`, page: isOneVm ? pageOf('vm', name) : listOf('vm'),
         view: notes.length > 0 ? () => notes.map(text => note('warn', text)) : undefined,

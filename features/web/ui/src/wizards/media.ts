@@ -26,7 +26,7 @@ export function isMissing({ system, upload }: Answers): boolean {
 }
 
 export function* catalogQuestions(answers: Answers): Questions {
-  const { data, error } = query('image.catalog', 600e3, () => rpc<{ images: { name: string; description: string }[] }>('image.catalog'), 0);
+  const { data, error } = query('image.catalog', 600e3, () => rpc('image.catalog'), 0);
   const stored = namesOf('image');
   const options = (data?.images ?? []).map(({ name, description }): Option => [name, description + (stored.includes(name) ? ' (downloaded)' : '')]);
   yield { name: 'system', label: 'System', options, initial: options[0]?.[0], help: error ?? 'A node downloads the vendor’s cloud image once, and verifies its checksum.' };

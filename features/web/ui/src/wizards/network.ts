@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates a network: on an interface or a bridge that the nodes list, or a managed one.
-import { hardwareOf, Interface, speedOf, typeOf } from '../hardware';
+import { hardwareOf, speedOf, typeOf } from '../hardware';
 import { isOff } from '../health';
 import { pageOf } from '../route';
 import { isMember, state } from '../state';
-import { Doc } from '../types';
+import { Doc, HostInterface } from '../types';
 import { note } from '../widgets';
 import { Answers, nameField, Option } from './fields';
 import { projectQuestion } from './project';
@@ -20,7 +20,7 @@ const TYPES: Option[] = [
 const NONE = '/';
 
 /** `interfaces` is undefined if the node is off, has not responded, or does not tell members of projects. */
-interface Host { node: string; interfaces?: Interface[]; isPending: boolean }
+interface Host { node: string; interfaces?: HostInterface[]; isPending: boolean }
 
 function hosts(): Host[] {
   return (state.status?.nodes ?? []).filter(node => node.role !== 'witness').map(node => {
@@ -30,15 +30,15 @@ function hosts(): Host[] {
 }
 
 /** The members of a bond or a bridge carry no traffic of their own. */
-function usable({ interfaces = [] }: Host): Interface[] {
+function usable({ interfaces = [] }: Host): HostInterface[] {
   return interfaces.filter(({ member_of }) => !member_of);
 }
 
-function interfaceOn(host: Host, name: string | undefined): Interface | undefined {
+function interfaceOn(host: Host, name: string | undefined): HostInterface | undefined {
   return usable(host).find(other => other.name === name);
 }
 
-function example(name: string | undefined): Interface | undefined {
+function example(name: string | undefined): HostInterface | undefined {
   return hosts().map(host => interfaceOn(host, name)).find(Boolean);
 }
 
@@ -55,7 +55,7 @@ function namesOf(some: Host[]): string {
   return some.map(({ node }) => node).join(', ');
 }
 
-function optionOf(one: Interface, { interfaces = [] }: Host, remark = ''): Option {
+function optionOf(one: HostInterface, { interfaces = [] }: Host, remark = ''): Option {
   const details = [typeOf(one, interfaces), speedOf(one), one.addresses[0], one.state !== 'up' && one.state.replace('-', ' '), remark];
   return [one.name, `${one.name}: ${details.filter(Boolean).join(', ')}`];
 }
@@ -105,7 +105,7 @@ function* physicalQuestions(answers: Answers): Questions {
   };
 }
 
-function placeOf(name: string | undefined, one: Interface | undefined): Doc {
+function placeOf(name: string | undefined, one: HostInterface | undefined): Doc {
   return { [one?.type === 'bridge' ? 'bridge' : 'uplink']: name };
 }
 

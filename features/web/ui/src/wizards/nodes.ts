@@ -4,7 +4,7 @@ import { rpc } from '../api';
 import { Child, h } from '../dom';
 import { count, moment } from '../format';
 import { state } from '../state';
-import { ClusterNode, Effect } from '../types';
+import { ClusterNode } from '../types';
 import { badge, copyButton, note } from '../widgets';
 import { Review } from './review';
 import { Outcome, Wizard } from './wizard';
@@ -24,7 +24,7 @@ function roleOf(name: string | undefined): string | undefined {
 
 async function invite(replace?: string): Promise<Outcome> {
   const known = new Set(nodes().map(node => node.id));
-  const { token, expires } = await rpc<{ token: string; expires: string }>('token.create', { replace, role: roleOf(replace) });
+  const { token, expires } = await rpc('token.create', { replace, role: roleOf(replace) });
   return {
     name: replace, message: 'Continue on the new machine',
     view: () => [
@@ -77,7 +77,7 @@ export function replaceNode(): Wizard {
       };
     },
     async plan({ node }) {
-      const { effects = [] } = await rpc<{ effects?: Effect[] }>('dry_run.token.create', { replace: node, role: roleOf(node) });
+      const { effects = [] } = await rpc('dry_run.token.create', { replace: node, role: roleOf(node) });
       return { changes: [], effects: effects.filter(({ effect }) => effect === 'warning') };
     },
   };

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Leads to the files of a backup or snapshot.
-import { backups, BUILTIN, listing, Point, subjectOf, vmNamed, vmOf } from '../backup/data';
+import { backups, BUILTIN, listing, subjectOf, vmNamed, vmOf } from '../backup/data';
 import { browse } from '../backup/files';
 import { h } from '../dom';
 import { capitalize, moment } from '../format';
+import { Point } from '../types';
 import { note } from '../widgets';
 import { Option, optionsOf } from './fields';
 import { Wizard } from './wizard';

@@ -5,9 +5,9 @@ import { toYaml } from '../document';
 import { Child, h, VNode } from '../dom';
 import { capitalize, words } from '../format';
 import { effectsView } from '../outcome';
-import { Doc } from '../types';
+import { Changes, Doc } from '../types';
 import { copyButton, facts, note, withCode } from '../widgets';
-import { Definition, DryRun } from './work';
+import { Definition } from './work';
 
 export interface Review {
   summary: [string, Child][];
@@ -30,7 +30,7 @@ function yamlOf({ documents }: Definition): string {
 }
 
 export function reviewView({ summary, definition, before = [], after = [], warnings = [], command }: Review,
-                           plan: DryRun | undefined, hasSecrets: boolean): Child {
+                           plan: Changes | undefined, hasSecrets: boolean): Child {
   const changes = (plan?.changes ?? []).map(({ action, kind, name }) => `${capitalize(action)} ${words(kind)} ${name}`);
   return [
     facts(summary),

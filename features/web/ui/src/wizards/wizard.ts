@@ -10,10 +10,11 @@ import { capitalize, withLocalTimes, words } from '../format';
 import { unseenWarnings } from '../outcome';
 import { go } from '../route';
 import { invalidate, obstacle } from '../state';
+import { Changes } from '../types';
 import { button, icon, note, withCode } from '../widgets';
 import { Answers, Field, fieldView, problemOf } from './fields';
 import { Review, reviewView } from './review';
-import { DryRun, Work } from './work';
+import { Work } from './work';
 
 /** A string begins a step with that title. An element is shown between the fields. */
 export type Questions = Generator<string | Field | VNode, void>;
@@ -35,7 +36,7 @@ export interface Wizard {
   /** Gets the answers without their secrets. A wizard without a review is a plain dialog. */
   review?(answers: Answers): Review;
   /** Asks the cluster before the review, and changes nothing. */
-  plan?(answers: Answers): Promise<DryRun | undefined>;
+  plan?(answers: Answers): Promise<Changes | undefined>;
   run(answers: Answers, work: Work): Promise<Outcome>;
 }
 
@@ -54,7 +55,7 @@ class WizardDialog {
   private errors: Answers = {};
   private failure: unknown;
   /** Fixed from the review on, so that a default that follows the cluster cannot change what the user confirms. */
-  private reviewed?: { form: Form; review?: Review; plan?: DryRun };
+  private reviewed?: { form: Form; review?: Review; plan?: Changes };
   private outcome?: Outcome;
   private phase: 'asking' | 'planning' | 'running' | 'background' = 'asking';
   private isEdited = false;

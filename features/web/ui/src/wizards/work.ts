@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The requests with which a wizard plans and creates its objects. None of them changes an object that it has not created.
-import { ApiError, call, path, rpc } from '../api';
+import { ApiError, rpc } from '../api';
 import { Child, redraw } from '../dom';
 import { capitalize, progressText } from '../format';
 import { isActive, jobDetail } from '../jobs';
 import { state } from '../state';
-import { Change, Doc, Job, Plan, Resource } from '../types';
+import { Changes, Doc, Job, JobMethod, Plan } from '../types';
 
 const POLL_MS = 700;
 const REPLICATION_MS = 10e3;
 const LEFTOVER_DISKS_LEVEL = 23;
 
 export interface Definition { documents: Doc[]; files?: Record<string, string> }
-export interface DryRun extends Plan { changes: Change[] }
 
 /** Revision 0 means "must not exist". Below that level, only such a condition keeps a VM from getting a deleted namesake's disks. */
 function request({ documents, files }: Definition): Doc {
@@ -22,7 +21,7 @@ function request({ documents, files }: Definition): Doc {
   return { documents, files, preconditions, leftover_disks: setsAside ? 'set-aside' : undefined };
 }
 
-export function dryRun(definition: Definition): Promise<DryRun> {
+export function dryRun(definition: Definition): Promise<Changes> {
   return rpc('resource.apply', { ...request(definition), dry_run: true });
 }
 
@@ -88,7 +87,7 @@ export class Work {
   }
 
   async showJob(id: string): Promise<Job> {
-    const { job } = await rpc<{ job: Job }>('job.show', { name: id });
+    const { job } = await rpc('job.show', { name: id });
     this.report(jobDetail(job));
     return job;
   }
@@ -100,13 +99,14 @@ export class Work {
   }
 
   /** A job that fails keeps its alert. */
-  async completeJob(method: string, parameters: Doc): Promise<Job> {
-    return this.awaitJob((await rpc<{ id: string }>(method, parameters)).id);
+  async completeJob(method: JobMethod, parameters: Doc): Promise<Job> {
+    const { id = '' } = await rpc(method, parameters);
+    return this.awaitJob(id);
   }
 
   /** A job that fails is cancelled, because it would leave an alert about an error that the user has seen. */
-  async runJob(method: string, parameters: Doc): Promise<Job> {
-    const { id } = await rpc<{ id: string }>(method, parameters);
+  async runJob(method: JobMethod, parameters: Doc): Promise<Job> {
+    const { id = '' } = await rpc(method, parameters);
     try {
       return await this.awaitJob(id);
     } catch (error) {
@@ -116,12 +116,12 @@ export class Work {
   }
 
   async create(definition: Definition): Promise<void> {
-    this.result = await rpc<Plan>('resource.apply', request(definition));
+    this.result = await rpc('resource.apply', request(definition));
   }
 
   /** The server refuses a container until a job has pulled its image. */
   async createAfterPull(definition: Definition): Promise<void> {
-    this.result = await this.poll(() => call<Plan>('POST', path('rpc', 'resource.apply'), { json: request(definition), isUnrepeatable: true }));
+    this.result = await this.poll(() => rpc('resource.apply', request(definition), { isUnrepeatable: true }));
   }
 
   /** Creates objects, and deletes them again unless `test` succeeds. */
@@ -130,7 +130,7 @@ export class Work {
     await this.create({ documents });
     try {
       for (const { kind, name } of documents) {
-        created.unshift({ kind, name, revision: (await rpc<Resource>('resource.get', { kind, name })).revision });
+        created.unshift({ kind, name, revision: (await rpc('resource.get', { kind, name })).revision });
       }
       return await onceReplicated(test);
     } catch (error) {
