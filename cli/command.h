@@ -57,7 +57,8 @@ struct args {
 	bool is_quiet;                               /* apply_text() neither prints nor waits */
 	bool previews;                               /* --dry-run, for a command with PREVIEWS */
 	bool must_be_new;                            /* apply_text() refuses to change an existing resource */
-	struct buf *restarts;                        /* apply_text() adds each VM that needs one, between newlines */
+	const struct arg *apply_params;              /* apply_text() adds them to its request */
+	struct buf *apply_result;                    /* it gets the result, and the caller reports the health */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind;   /* named by the first word of the command, or NULL */

@@ -268,7 +268,7 @@ const struct command core_commands[] = {
 	 "[--replicas N] [--memory SIZE] [--vcpus N] [--force] [--configuration ID] "
 	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--output DIRECTORY] [--dry-run] [--yes] "
 	 "[--parameters FILE] [--image NAME] [--address IP] [--override FILE[,FILE...]] [--env-file FILE] "
-	 "[--profile NAME[,NAME...]] [--rollout NAME]",
+	 "[--profile NAME[,NAME...]] [--rollout NAME] [--restart] [--unmount]",
 	 "create VMs from another hypervisor, disks, Azure or Compose",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
@@ -297,8 +297,10 @@ const struct command core_commands[] = {
 	 "published on --address. --name names the stack. Import it again to update the stack: --restart\n"
 	 "restarts the changed services in order. In a conflict, the source wins with --overwrite SERVICE:/PATH.\n"
 	 "--data VOLUME=SOURCE fills a new volume from a directory or a tar file, and may be repeated.\n"
+	 "--unmount accepts that a volume is no longer mounted. With --output, --force replaces vms.yaml.\n"
 	 "--rollout makes the stack a rollout of this hub, with its mounted files and secrets.",
-	 "--rollout --data --restart --overwrite --parameters --image --address --override --env-file --profile "
+	 "--rollout --data --restart --unmount --overwrite --parameters --image --address --override --env-file "
+	 "--profile "
 	 "--name --network --configuration --fingerprint --encrypt --decrypt --output --dry-run --yes "
 	 "--pool --replicas --memory --vcpus --force",
 	 1 | MAY_LACK_REST, command_import},

@@ -84,6 +84,12 @@ struct feature {
 		/* Leave @ret empty to keep @doc. */
 		void (*fill_defaults)(struct api *api, const struct change *c, const struct kind_ops *ops,
 				      const struct msgpack_object *doc, const char *name, struct buf *ret);
+		/* Fit the flat @doc to what exists before its project is found, or leave @ret empty. */
+		int (*amend)(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
+			     struct err *e);
+		/* Add to an apply whose documents are all planned, with these @changes. */
+		int (*finish_apply)(struct api *api, struct change *c, const struct msgpack_object *changes,
+				    struct err *e);
 		/* Add what the VM @doc needs from a job, or leave @ret empty. PROTO_E_NOT_YET: the job is not done. */
 		int (*complete_vm)(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
 				   struct err *e);

@@ -38,7 +38,7 @@ static bool is_met(const struct scheduler_view *view, const struct scheduler_vm 
 		return vm->failed || (!first->run && !first->has_program_failed);
 	if (!first->run)
 		return true;
-	return first->running_since && view->now >= first->running_since + rules->after_delay &&
+	return first->running_since && !first->ending && view->now >= first->running_since + rules->after_delay &&
 	       (rules->conditions[i] == AFTER_STARTED || first->is_healthy || vm->failed);
 }
 

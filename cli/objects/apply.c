@@ -173,20 +173,15 @@ static void pack_precondition(struct pack *p, const struct document *docs, size_
 
 static int report(const struct args *args, const struct msgpack_object *result, struct err *e)
 {
-	const struct msgpack_object *effect;
 	bool waits = !args->dry_run && wait_is_wanted(args);
-	char text[NAME_BYTES_MAX];
 	int rc;
 
-	for (size_t i = 0; args->restarts && (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
-		if (strcmp(text_of(effect, "effect", text, sizeof text), "restart") == 0)
-			buf_printf(args->restarts, "\n%s\n", text_of(effect, "name", text, sizeof text));
 	if (args->json)
 		print_json_with_health(args, result);
 	else
 		print_plan(result, args->dry_run);
 	rc = waits ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
-	if (rc == 0 && !args->json && !args->restarts)
+	if (rc == 0 && !args->json && !args->apply_result)
 		warn_of_health(args, result, waits);
 	return rc;
 }
@@ -270,6 +265,8 @@ static int send_request(const struct args *args, struct pack *p, bool *ret_chang
 	rc = ask_after_pull(args, p, &answer, e);
 	*ret_changed = rc == 0 && is_changed(answer.result);
 	print_admission_warning(args, answer.result);
+	if (rc == 0 && args->apply_result)
+		unpack_copy(answer.result, args->apply_result);
 	if (rc == 0 && !args->is_quiet)
 		rc = report(args, answer.result, e);
 	rpc_free(&answer);
@@ -289,6 +286,7 @@ static int send_documents(const struct args *args, const struct document *docs, 
 		buf_free(&params);
 		return rc;
 	}
+	call_pack(&p, args->apply_params);
 	if (args->revision)
 		pack_precondition(&p, docs, 1, &args->revision);
 	else if (args->revisions || args->must_be_new)

@@ -7,7 +7,7 @@
 #define KEDGE_FEATURES_COMPOSE_COMPOSE_H
 
 #include "base/base.h"
-#include "base/container_names.h"
+#include "features/compose/labels.h"
 
 #include <jansson.h>
 
@@ -23,21 +23,27 @@ struct compose {
 	json_t *data;         /* paths of existing data, by VOLUME or SERVICE:/PATH; those that are used are removed */
 	json_t *overwrites;   /* likewise, the mounts whose source wins conflicts */
 
-	/* What the cluster has, if it is known. */
-	bool encrypts;
-	json_t *vms;     /* the specs of the stack's VMs, by name */
-	json_t *volumes; /* its keys are the names of the stack's volumes */
+	const char *origin;      /* for the label that tells stacks of the same name apart */
+	bool encrypts, decrypts; /* if neither, the cluster decides */
+	bool unmounts;           /* the documents consent to leaving data unmounted */
+
+	/* What the stack has already, if that is known. */
+	bool exists, has_only_documents;
+	const char *project;
+	const char *former_address; /* in those documents */
+	json_t *vms;                /* the specs of the stack's VMs, by name */
+	json_t *volumes;            /* its keys are the names of the stack's volumes */
 
 	bool is_named_by_directory;
 	json_t *documents;
 	json_t *notes; /* its keys say what is left out */
-	json_t *aging; /* its keys name the VMs that still write into their image, without being asked to */
 	struct err error;
 
 	json_t *pool, *variables, *model; /* private */
 	json_t *sources, *ports, *passwords;
 	json_t *hosts, *binds, *included_variables;
 	size_t work;
+	bool lacks_address;
 };
 
 /* Define a variable, unless it is defined already. */
@@ -46,6 +52,12 @@ void compose_define(struct compose *c, const char *name, const char *value);
 void compose_define_all(struct compose *c, const char *file, const char *text);
 /* Merge a file into the earlier ones. */
 void compose_add(struct compose *c, const char *file, const char *text);
+/* Make @name valid. compose_convert() does so too. */
+void compose_choose_name(struct compose *c);
+/* Convert against the @result of stack.inventory, or against the earlier documents or rollout in @text. */
+struct msgpack_object;
+void compose_use_inventory(struct compose *c, const struct msgpack_object *result);
+void compose_use_documents(struct compose *c, const char *file, const char *text);
 /* Fill @documents and @notes. 0, or -EINVAL with @error. */
 [[nodiscard]] int compose_convert(struct compose *c);
 /* The keys `name`, `documents` and `left_out`. */

@@ -21,8 +21,9 @@ static const char converted_keys[] =
 
 json_t *compose_document(struct compose *c, const char *kind, const char *name)
 {
-	json_t *document =
-		json_pack("{ss ss s{ss}}", "kind", kind, "name", name, "labels", COMPOSE_STACK_LABEL, c->name);
+	json_t *document = json_pack(
+		"{ss ss s{ss ss}}", "kind", kind, "name", name, "labels", COMPOSE_STACK_LABEL, c->name,
+		STACK_IMPORT_LABEL, c->unmounts && strcmp(kind, "vm") == 0 ? STACK_IMPORT_UNMOUNT : STACK_IMPORT_USUAL);
 
 	CHECK(json_array_append_new(c->documents, document) == 0);
 	if (json_array_size(c->documents) > DOCUMENTS_MAX)
@@ -235,7 +236,9 @@ static void convert_vm(struct compose *c, json_t *services, const char *name)
 			list_add(guests, other);
 	s.vm = compose_document(c, "vm", s.vm_name);
 	s.container = compose_keep(c, json_object());
-	s.old = json_object_get(c->vms, s.vm_name);
+	s.old = c->has_only_documents ? NULL : json_object_get(c->vms, s.vm_name); /* a new site has no VM yet */
+	if (!s.old && c->project) /* the command line uploads its image there */
+		text_put(s.vm, "project", c->project);
 	s.lines = json_array_size(guests) > 0 ? compose_keep(c, json_array()) : NULL;
 	s.has_fixed_disks = s.old && !s.lines && !value_at(s.old, "container.disk-limit") &&
 			    json_array_size(value_at(s.old, "container.volumes")) == 0 &&
@@ -310,19 +313,21 @@ static void validate(struct compose *c, json_t *document)
 
 int compose_convert(struct compose *c)
 {
-	json_t *services = compose_services(c), *value;
+	json_t *services = compose_services(c), *value, *network;
 	const char *name;
 
 	c->documents = compose_keep(c, json_array());
 	c->sources = compose_keep(c, json_object());
 	c->ports = compose_keep(c, json_object());
-	c->aging = compose_keep(c, json_object());
 	check_top_level(c);
 	if (json_object_size(services) == 0)
 		compose_fail(c, "no service is enabled: give a Compose file, or use --profile; for resource documents, "
 				"use kedge apply");
 	compose_choose_name(c);
-	(void)json_object_set(compose_document(c, "network", c->name), "managed", json_true());
+	network = compose_document(c, "network", c->name);
+	(void)json_object_set(network, "managed", json_true());
+	if (c->origin)
+		text_put(value_at(network, "labels"), STACK_DIRECTORY_LABEL, c->origin);
 	compose_group(c, services);
 	MEMBERS_FOREACH (services, name, value)
 		if (compose_spend(c, json_object_size(services)) && strcmp(compose_host(c, name), name) == 0)
@@ -330,6 +335,8 @@ int compose_convert(struct compose *c)
 	compose_break_cycles(c);
 	if (json_object_size(c->ports) > 0)
 		add_balancer(c);
+	else if (!c->lacks_address)
+		text_put(value_at(network, "labels"), STACK_IMPORT_LABEL, STACK_IMPORT_UNPUBLISHED);
 	for (size_t i = 0; !c->error.code && (value = json_array_get(c->documents, i)); i++)
 		validate(c, value);
 	return c->error.code ? -EINVAL : 0;

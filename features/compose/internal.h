@@ -110,6 +110,8 @@ const char *service_share_secret(const struct service *s, const char *use, const
 void service_join(const struct service *s);
 /* After all have joined the VM of @host. */
 void service_close_vm(const struct service *host);
+/* The converted document of a VM, or NULL. */
+json_t *compose_find_vm(const struct compose *c, const char *name);
 /* After all VMs are converted: two that wait for each other would never start. */
 void compose_break_cycles(struct compose *c);
 
@@ -167,8 +169,6 @@ void service_fit_argument(const struct service *s, const char *key, json_t *word
 
 /* ---- convert.c ---- */
 
-/* Make c->name valid. compose_convert() does so too. */
-void compose_choose_name(struct compose *c);
 /* Add a document with the stack's label. */
 json_t *compose_document(struct compose *c, const char *kind, const char *name);
 /* Give the container a secret as the variable or the path @use. */

@@ -75,6 +75,12 @@ static void publish(const struct service *s, unsigned port, unsigned target, boo
 		(void)json_object_set(s->c->ports, name, entry);
 }
 
+static void note_missing_address(const struct service *s, const struct mapping *m)
+{
+	s->c->lacks_address = true;
+	service_note(s, "ports", "%s is not published, because the stack has no address (--address)", m->published);
+}
+
 static void convert_port(const struct service *s, const struct mapping *m)
 {
 	const struct range from = read_range(s, m->published), to = read_range(s, m->target);
@@ -91,8 +97,7 @@ static void convert_port(const struct service *s, const struct mapping *m)
 	else if (value_at(s->vm, "internal"))
 		service_note(s, "ports", "%s is not published, because its networks are internal", m->published);
 	else if (!s->c->address)
-		service_note(s, "ports", "%s is not published, because the stack has no address (--address)",
-			     m->published);
+		note_missing_address(s, m);
 	else
 		for (unsigned i = 0; i <= to.last - to.first && !s->c->error.code; i++)
 			publish(s, from.first + i, to.first + i, is_udp);

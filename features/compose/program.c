@@ -146,21 +146,27 @@ static void add_variable(const struct service *s, const char *name, const char *
 	service_add_secret(s, name, value);
 }
 
-/* A short password is only looked for in the command of its own service. */
-static void check_command(const struct service *s, json_t *variables)
+/* Makes a secret of each argument that has a password, or follows an option such as --requirepass. A short password
+ * is only looked for in the command of its own service. */
+static void hide_passwords_in_command(const struct service *s, json_t *variables)
 {
 	json_t *command = value_at(s->container, "command"), *value;
-	const char *name;
+	const char *name, *option = "";
 
 	for (size_t i = 0; i < json_array_size(command); i++) {
-		const char *word = value_text(json_array_get(command, i)), *found = password_within(s->c, word);
+		const char *word = compose_format(s->c, "%s", value_text(json_array_get(command, i)));
+		const char *assigned = word[0] == '-' ? strchr(word, '=') : NULL;
+		bool is_secret = password_within(s->c, word) || password_is(word[0] == '-' ? "" : option, word) ||
+				 (assigned && password_is(compose_format(s->c, "%.*s", (int)(assigned - word), word),
+							  assigned + 1));
 
 		MEMBERS_FOREACH (variables, name, value)
-			if (compose_spend(s->c, 1) && strstr(word, value_text(value)) &&
-			    password_is(name, value_text(value)))
-				found = name;
-		if (found)
-			service_note(s, "command", "it contains the value of %s, which viewers can read there", found);
+			is_secret |= compose_spend(s->c, 1) && strstr(word, value_text(value)) &&
+				     password_is(name, value_text(value));
+		if (is_secret &&
+		    strncmp(word, CONTAINER_PLACEHOLDER "command-", strlen(CONTAINER_PLACEHOLDER "command-")) != 0)
+			service_fit_argument(s, "command", command, i, 0);
+		option = word[0] == '-' && !assigned ? word : "";
 	}
 }
 
@@ -181,7 +187,7 @@ static void convert_environment(const struct service *s)
 			(void)json_object_del(all, name);
 	}
 	password_remember_all(s->c, all);
-	check_command(s, all);
+	hide_passwords_in_command(s, all);
 	for (int is_empty = 1; is_empty >= 0; is_empty--)
 		MEMBERS_FOREACH (all, name, value)
 			if ((json_string_length(value) == 0) == is_empty)

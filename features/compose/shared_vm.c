@@ -279,7 +279,7 @@ void service_close_vm(const struct service *host)
 
 /* ---- cycles ---- */
 
-static json_t *find_vm(const struct compose *c, const char *name)
+json_t *compose_find_vm(const struct compose *c, const char *name)
 {
 	json_t *document;
 
@@ -291,7 +291,7 @@ static json_t *find_vm(const struct compose *c, const char *name)
 
 static bool waits_for(struct compose *c, const char *vm, const char *wanted, json_t *seen)
 {
-	json_t *placement = value_at(find_vm(c, vm), "placement"), *name;
+	json_t *placement = value_at(compose_find_vm(c, vm), "placement"), *name;
 
 	if (json_object_get(seen, vm) || !compose_spend(c, json_array_size(c->documents)))
 		return false;

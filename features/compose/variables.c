@@ -235,6 +235,7 @@ void compose_define_all(struct compose *c, const char *file, const char *text)
 	const char *name;
 
 	compose_read_variables(c, file, text, all);
+	password_remember_all(c, all); /* also unused ones, because a service may mount this file */
 	MEMBERS_FOREACH (all, name, value)
 		compose_define(c, name, value_text(value));
 }

@@ -186,8 +186,8 @@ void service_add_volume(const struct service *s, const struct mount *m, bool nee
 	if (s->has_fixed_disks || needs_disk || exists) {
 		json_t *disk = add_disk(s->host ? s->host : s, name, size_of(s));
 
-		if (s->c->encrypts && !exists)
-			(void)json_object_set(disk, "encrypted", json_true());
+		if ((s->c->encrypts || s->c->decrypts) && !exists)
+			(void)json_object_set(disk, "encrypted", json_boolean(s->c->encrypts));
 	}
 }
 
@@ -207,8 +207,9 @@ static void choose_root(const struct service *s)
 			     "`x-kedge: {root: keep}`");
 	if (root || is_replaced || s->lines)
 		text_put(s->container, "root", root ? root : "fresh");
-	else if (strcmp(old, "fresh") != 0)
-		(void)json_object_set(s->c->aging, s->vm_name, json_true());
+	else if (old[0]) /* the command line needs these two for the name and the size of the root */
+		text_put(s->container, "root", old);
+	(void)json_object_set(s->container, "space", value_at(s->old, "container.space"));
 }
 
 /* The disks that Kedge adds follow the first one, which gets its real name and size when it is applied. */
@@ -216,16 +217,16 @@ static void describe_root(const struct service *s)
 {
 	const char *replicas = service_setting(s, "replicas", NULL);
 	const char *prefix = compose_format(s->c, "%s." CONTAINER_ROOT_PREFIX, s->vm_name), *name;
-	bool encrypts = s->c->encrypts && !s->old;
+	bool is_chosen = (s->c->encrypts || s->c->decrypts) && !s->old;
 	json_t *unused;
 
 	MEMBERS_FOREACH (s->c->volumes, name, unused)
-		encrypts &= strncmp(name, prefix, strlen(prefix)) != 0;
-	if (replicas || encrypts)
+		is_chosen &= strncmp(name, prefix, strlen(prefix)) != 0;
+	if (replicas || is_chosen)
 		(void)json_array_append_new(list_at(s->vm, "disks"),
 					    json_pack("{ss ss ss* so*}", "name", CONTAINER_ROOT_PREFIX "root", "size",
 						      "4KiB", "replicas", replicas, "encrypted",
-						      encrypts ? json_true() : NULL));
+						      is_chosen ? json_boolean(s->c->encrypts) : NULL));
 }
 
 void service_convert_disks(const struct service *s)

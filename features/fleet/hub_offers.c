@@ -146,6 +146,7 @@ static void offer(const struct hub *h, const struct rollout *r, uint64_t digest,
 	pack_flag(&p, "is_late", e->id == r->stored.proven && is_behind(r, progress));
 	pack_flag(&p, "is_proven", progress->result.applied == r->stored.proven && !r->spec.revert);
 	pack_flag(&p, "corrects", r->spec.correct_drift);
+	pack_flag(&p, "restarts", r->spec.restart);
 	pack_flag(&p, "prunes", r->spec.prune);
 	pack_key(&p, "rollouts");
 	pack_array(&p);

@@ -71,6 +71,8 @@ static const struct msgpack_object *submit(struct uplink *u, const struct task *
 	}
 	call_pack(&p, ARGS(ARG_IF(how != SUBMIT_APPLY, ARG_BOOL("dry_run", true)), ARG_NEW_SESSION));
 	pack_kv_bool(&p, "prefetch", how == SUBMIT_PREPARE);
+	pack_kv_bool(&p, "restart_stacks", how != SUBMIT_COMPARE && unpack_key(t->context, "restarts"));
+	pack_kv_bool(&p, "unmount", unpack_key(t->context, "is_revert")); /* the volumes that the bad version added */
 	pack_kv_str(&p, "system_disks",
 		    unpack_key(t->context, "is_proven") && !t->is_unproven && !t->is_correction ? "replace" : "keep");
 	(void)snprintf(user, sizeof user, "rollout:%s", t->offer.rollout);
@@ -141,8 +143,8 @@ static bool replaces_disk(const struct msgpack_object *result)
 	return false;
 }
 
-/* A host update, a container's new image and a new system disk take effect with the apply, so the whole offer needs a
- * permit. */
+/* A host update, a container's new image, a stack's changes and a new system disk take effect with the apply, so the
+ * whole offer needs a permit. */
 static void find_disruption(const struct task *t, const struct msgpack_object *plan, struct err *ret)
 {
 	bool has_window = unpack_key(t->context, "has_window") != NULL;
@@ -157,6 +159,8 @@ static void find_disruption(const struct task *t, const struct msgpack_object *p
 		(void)unpack_str(unpack_key(at, "name"), vm, sizeof vm);
 		if (says(at, "text", EFFECT_TEXT_NEW_DISK) || (has_window && says(at, "text", EFFECT_TEXT_NEW_IMAGE)))
 			(void)err_set(ret, PROTO_E_NOT_YET, "vm %s: its new image needs a restart", vm);
+		else if (says(at, "text", EFFECT_TEXT_IN_ORDER))
+			(void)err_set(ret, PROTO_E_NOT_YET, "vm %s: its changes need a restart", vm);
 	}
 }
 

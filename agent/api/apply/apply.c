@@ -26,8 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PRIORITY_USUAL 100
-#define PRIORITY_MAX   1000
+#define PRIORITY_MAX 1000
 
 static int refuse(struct err *e, const char *where, const char *what)
 {
@@ -104,7 +103,7 @@ static const char *read_boot(const struct msgpack_object *doc, const struct comm
 static int read_document(struct api *api, const struct msgpack_object *doc, const char *where,
 			 const struct command_vm_put *old, struct command_vm_put *ret, struct err *e)
 {
-	struct command_vm_put v = {.vcpus = 1, .run = !old || old->run, .priority = PRIORITY_USUAL};
+	struct command_vm_put v = {.vcpus = 1, .run = !old || old->run, .priority = APPLY_PRIORITY_USUAL};
 	const char *wrong = NULL;
 
 	if (!unpack_str(unpack_key(doc, "name"), v.name, sizeof v.name) || !name_is_valid(v.name))

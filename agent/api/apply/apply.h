@@ -6,6 +6,8 @@
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/requests/methods.h"
 
+#define APPLY_PRIORITY_USUAL 100
+
 /* Which defaults of policies a document gets. */
 enum apply_defaults {
 	DEFAULTS_USUAL, /* a new object gets all, and an existing one those that it has already */
@@ -22,6 +24,7 @@ struct apply_delegate {
 
 /* The progress of one request. */
 struct applying {
+	const struct msgpack_object *params; /* NULL in a trial */
 	size_t next;
 	struct pack converted; /* into change.input */
 	struct pack p;         /* the list of changes */
@@ -36,6 +39,7 @@ struct applying {
 	bool is_documented; /* no document is in the flat shape, which the command line sends */
 	bool has_entered;   /* a body has left the default project */
 	bool is_silent;     /* the current document creates a VM and omits `networks` */
+	bool recreates;     /* the entry has deleted the object of the current document, which is thus new */
 	enum apply_defaults defaults;
 	/* Optional: pack a replacement for the flat @doc, whose project is known by then. */
 	void (*amend)(void *ctx, const struct msgpack_object *doc, struct buf *ret);

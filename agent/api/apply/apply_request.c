@@ -96,6 +96,7 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	int rc = unpack_count(conditions) > DOCUMENTS_MAX ? too_large(e) : 0;
 
 	c->applying = a;
+	a->params = params;
 	if (conditions && !unpack_is_array(conditions))
 		rc = err_set(e, PROTO_E_INVALID, "apply: expected the array parameter 'preconditions'");
 	(void)unpack_bool(unpack_key(params, "dry_run"), &a->dry_run);
@@ -171,6 +172,29 @@ static bool awaits_image_source(const struct msgpack_object *documents, const st
 	       apply_count(documents, IMAGE_SOURCE_KIND, image) > 0;
 }
 
+static int plan_amended(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc,
+			const char *where, struct change *c, struct err *e)
+{
+	const enum leftovers choice = c->applying->places.leftovers; /* a feature may change it for one document */
+	struct buf amended = {0};
+	struct unpack u = {0};
+	int rc = 0;
+
+	c->applying->recreates = false;
+	FEATURES_WITH (objects.amend)
+		if (rc == 0 && amended.len == 0)
+			rc = (*f)->objects.amend(api, c, doc, &amended, e);
+	if (amended.len > 0)
+		doc = kind_open(&u, &amended);
+	if (rc == 0)
+		rc = ops == &vm_ops ? leftovers_plan_vm(api, doc, where, c, e)
+				    : apply_in_project(api, ops, doc, where, c, e);
+	c->applying->places.leftovers = choice;
+	unpack_free(&u);
+	buf_free(&amended);
+	return rc;
+}
+
 static int plan_document(struct api *api, size_t i, enum pass pass, struct change *c, struct err *e)
 {
 	const struct msgpack_object *documents = c->applying->places.documents, *doc = unpack_at(documents, i);
@@ -190,7 +214,7 @@ static int plan_document(struct api *api, size_t i, enum pass pass, struct chang
 	if (is_duplicate(c->applying, i, ops->kind->name, name))
 		return err_set(e, PROTO_E_INVALID, "%s '%s' is defined twice in this request", ops->kind->name, name);
 	c->applying->places.vm = (struct vm_proposal){0};
-	return ops == &vm_ops ? leftovers_plan_vm(api, doc, where, c, e) : apply_in_project(api, ops, doc, where, c, e);
+	return plan_amended(api, ops, doc, where, c, e);
 }
 
 /* The entry is dropped, so the store's refusal must come from here. */
@@ -200,6 +224,26 @@ static int end_dry_run(struct api *api, struct change *c, struct err *e)
 
 	c->n_bodies = 0;
 	return rc;
+}
+
+/* The list of changes is still open, so the features read a copy. */
+static int finish_features(struct api *api, struct change *c, struct err *e)
+{
+	struct pack p = c->applying->p;
+	struct buf copy = {0};
+	struct unpack u;
+	int rc = 0;
+
+	buf_append(&copy, c->result.data, c->result.len);
+	for (p.out = &copy; p.depth > 0;)
+		pack_end(&p);
+	(void)kind_open(&u, &copy);
+	FEATURES_WITH (objects.finish_apply)
+		if (rc == 0)
+			rc = (*f)->objects.finish_apply(api, c, unpack_key(u.root, "changes"), e);
+	unpack_free(&u);
+	buf_free(&copy);
+	return rc < 0 ? rc : features_check_change(api, c->applying->params, c, e);
 }
 
 static int finish(struct api *api, struct change *c, struct err *e)
@@ -264,7 +308,7 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 		else
 			rc = plan_document(api, step % n, (enum pass)pass, c, e);
 		if (rc == 0 && step + 1 == PASSES * n)
-			return features_check_change(api, params, c, e) < 0 ? e->code : finish(api, c, e);
+			return finish_features(api, c, e) < 0 ? e->code : finish(api, c, e);
 		if (rc == 0 && clock_boottime() >= c->until)
 			return METHOD_GOES_ON;
 	}

@@ -258,7 +258,7 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 	int rc;
 
 	if (unpack_str(unpack_key(doc, "name"), name, NAME_BYTES_MAX) && name_is_valid(name)) {
-		plan.old = kind_load(api, ops, name, old) ? old : NULL;
+		plan.old = !c->applying->recreates && kind_load(api, ops, name, old) ? old : NULL;
 		rc = prepare(ops, &plan, doc, &changed, e);
 	} else {
 		rc = err_set(e, PROTO_E_INVALID, "invalid name: use at most 63 letters, digits, '.', '_' and '-'");

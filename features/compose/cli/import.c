@@ -127,7 +127,8 @@ static int check_options(const struct args *args, struct err *e)
 	    option_value(args, "--parameters"))
 		return err_set(e, -EINVAL,
 			       "a Compose file takes only --name, --address, --override, --env-file, --profile, "
-			       "--data, --restart, --overwrite, --encrypt, --decrypt, --rollout and --output");
+			       "--data, --restart, --overwrite, --unmount, --encrypt, --decrypt, --rollout, --output "
+			       "and --force");
 	if (args->address && inet_pton(AF_INET, stack_rollout_address(args), &address) != 1)
 		return err_set(e, -EINVAL, "--address must be an IPv4 address, such as 192.168.1.80");
 	if (args->name && !name_is_valid(args->name))
@@ -223,37 +224,62 @@ static void hide_secrets(json_t *documents)
 			(void)json_object_set_new(json_array_get(documents, i), "value", json_string(VALUE_KEPT));
 }
 
-static int write_documents(const char *directory, const struct buf *text, struct err *e)
+/* The secrets get a file of their own, so that the other one can be committed. */
+static int write_documents(const struct compose *c, const char *directory, struct buf *text, bool *ret_has_secrets,
+			   struct err *e)
 {
-	char path[PATH_MAX];
-	int rc = file_make_folder(directory, 0755, e);
+	json_t *secrets = json_array(), *others = json_array(), *document;
+	int rc;
 
-	(void)snprintf(path, sizeof path, "%s/" DOCUMENTS_FILE, directory);
-	if (rc == 0 && access(path, F_OK) == 0)
-		return err_set(e, PROTO_E_EXISTS,
-			       "%s/" DOCUMENTS_FILE " already exists: remove it, or choose another directory",
-			       directory);
-	return rc < 0 ? rc : file_replace(path, text->data, text->len, 0600, e);
+	for (size_t i = 0; (document = json_array_get(c->documents, i)); i++)
+		(void)json_array_append(member(document, "value") ? secrets : others, document);
+	azure_write_yaml(others, text);
+	rc = stack_write_files(directory, DOCUMENTS_FILE, text, secrets, e);
+	*ret_has_secrets = json_array_size(secrets) > 0;
+	json_decref(secrets);
+	json_decref(others);
+	return rc;
 }
 
-/* Needs no cluster. Only the file has the values of the secrets. */
+/* With --force, the VMs keep the names that they have in the file that is replaced. */
+static int read_earlier_documents(struct compose *c, const struct args *args, struct err *e)
+{
+	const char *path = compose_format(c, "%s/" DOCUMENTS_FILE, args->output ? args->output : "");
+	int rc;
+
+	if (!args->output || access(path, F_OK) < 0)
+		return 0;
+	if (!args->force && !args->dry_run)
+		return err_set(e, PROTO_E_EXISTS,
+			       "%s already exists: replace it with --force, or choose another directory", path);
+	rc = load(c, path, compose_use_documents, e);
+	c->address = c->address ? c->address : c->former_address;
+	return rc;
+}
+
+/* Needs no cluster. Only their file has the values of the secrets. */
 static int deliver(struct compose *c, const struct args *args, struct err *e)
 {
 	json_t *result = compose_result(c);
 	struct buf text = {0};
+	bool has_secrets = false;
 	size_t comments;
 	int rc = 0;
 
 	write_notes(result, &text);
 	comments = text.len;
 	if (!args->dry_run) {
-		azure_write_yaml(c->documents, &text);
-		rc = write_documents(args->output, &text, e);
+		rc = write_documents(c, args->output, &text, &has_secrets, e);
 		text.len = comments;
 	}
 	hide_secrets(c->documents);
 	if (args->dry_run)
 		azure_write_yaml(c->documents, &text);
+	else if (has_secrets)
+		buf_printf(&text,
+			   "Review the documents, and run: kedge apply -f %s/" SECRETS_FILE
+			   " && kedge apply -f %s/" DOCUMENTS_FILE "\n",
+			   args->output, args->output);
 	else
 		buf_printf(&text, "Review the documents, and run: kedge apply -f %s/" DOCUMENTS_FILE "\n",
 			   args->output);
@@ -269,106 +295,36 @@ static int deliver(struct compose *c, const struct args *args, struct err *e)
 	return rc;
 }
 
-static int delete_balancer(const struct compose *c, const struct args *args, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "delete", ARGS(ARG_STR("kind", "load-balancer"), ARG_STR("name", c->name)),
-			  &answer, e);
-
-	rpc_free(&answer);
-	return rc;
-}
-
-static json_t *balancer_of(const struct compose *c)
-{
-	json_t *document;
-
-	for (size_t i = 0; (document = json_array_get(c->documents, i)); i++)
-		if (strcmp(text_at(document, "kind"), "load-balancer") == 0)
-			break;
-	return document;
-}
-
-static int apply_balancer(struct compose *c, const struct args *args, json_t *document, struct err *e)
-{
-	struct buf text = {0};
-	int rc;
-
-	azure_write_yaml(compose_keep(c, json_pack("[O]", document)), &text);
-	rc = apply_text(args, "--address", "/", &text, &(bool){false}, e);
-	buf_free(&text);
-	return rc;
-}
-
-/* An address cannot change, so the load balancer is replaced, once a namesake's dry run has shown that this works. */
-static int move_balancer(struct compose *c, const struct args *args, struct err *e)
-{
-	struct args trial = *args;
-	json_t *document = balancer_of(c);
-	int rc;
-
-	trial.dry_run = trial.is_quiet = true;
-	text_put(document, "address", c->address);
-	text_put(document, "name", compose_name(c, NAME_BYTES_MAX, compose_format(c, "%s moved", c->name)));
-	rc = apply_balancer(c, &trial, document, e);
-	text_put(document, "name", c->name);
-	if (rc == 0)
-		rc = delete_balancer(c, args, e);
-	return rc < 0 ? rc : apply_balancer(c, args, document, e);
-}
-
-/* The address moves last, so that a failed pull leaves the stack published. */
-static int apply_documents(const struct stack_update *u, const struct args *args, struct err *e)
-{
-	struct compose *c = u->c;
-	bool moves = u->moves_balancer && balancer_of(c), changed = false;
-	struct buf text = {0};
-	int rc;
-
-	if (moves)
-		text_put(balancer_of(c), "address",
-			 text_at(json_object_get(json_object_get(u->existing, "load-balancer"), c->name), "address"));
-	azure_write_yaml(c->documents, &text);
-	rc = apply_text(args, "the converted stack", "/", &text, &changed, e);
-	buf_free(&text);
-	if (u->drops_balancer && (rc == 0 || changed) && delete_balancer(c, args, e) < 0)
-		return e->code;
-	return rc == 0 && moves ? move_balancer(c, args, e) : rc;
-}
-
 static int apply(struct compose *c, const struct args *args, struct err *e)
 {
 	struct args plain = *args;
-	struct stack_update update = {.c = c, .args = &plain};
 	struct buf text = {0};
 	int rc;
 
 	plain.name = plain.address = NULL;
 	plain.encrypt = false;
-	rc = stack_update_begin(&update, e);
-	if (rc == 0)
-		rc = convert(c, e);
-	if (rc == 0)
-		rc = stack_update_finish(&update, e);
-	if (rc < 0)
-		return rc;
-	plain.must_be_new = update.is_new;                     /* the pulls can take minutes */
-	(void)option_set(&plain, "--leftover-disks", "reuse"); /* they have the stack's label */
-	plain.restarts = &update.restarts;
-	plain.no_wait |= !update.is_new; /* a service may be failing for lack of its restart */
-	if (option_flag(args, "--restart") || confirm_is_wanted(args))
-		stack_hold_starts(&update);
+	(void)option_set(&plain, "--leftover-disks", "reuse"); /* the cluster checks their label */
+	compose_choose_name(c);
+	if ((!c->error.code && stack_read_inventory(c, &plain, e) < 0) || convert(c, e) < 0)
+		return e->code;
 	write_notes(compose_result(c), &text);
 	if (text.len > 0)
 		(void)fwrite(text.data, 1, text.len, stderr);
-	if (text.len > 0 && confirm_is_wanted(args))
-		rc = confirm_on_terminal(args, c->name, e);
-	if (rc == 0)
-		rc = apply_documents(&update, &plain, e);
-	if (rc == 0)
-		rc = stack_restart(&update, e);
-	buf_free(&update.restarts);
+	rc = text.len > 0 ? confirm_on_terminal(args, c->name, e) : 0;
 	buf_free(&text);
+	return rc < 0 ? rc : stack_apply(c, &plain, e);
+}
+
+static int write_rollout(struct compose *c, const struct args *args, struct err *e)
+{
+	struct buf old = {0};
+	int rc = stack_read_rollout(c, args, &old, e);
+
+	if (rc == 0)
+		rc = convert(c, e);
+	if (rc == 0)
+		rc = stack_to_rollout(c, args, &old, e);
+	buf_free(&old);
 	return rc;
 }
 
@@ -377,14 +333,16 @@ static int import_stack(const struct args *args, struct err *e)
 	struct compose c = {.name = args->name,
 			    .address = stack_rollout_address(args),
 			    .profiles = option_value(args, "--profile"),
-			    .encrypts = args->encrypt};
+			    .encrypts = args->encrypt,
+			    .decrypts = args->decrypt,
+			    .unmounts = option_flag(args, "--unmount")};
 	char directory[PATH_MAX];
 	int rc = load_stack(&c, args, directory, e);
 
 	if (rc == 0 && option_value(args, "--rollout"))
-		rc = convert(&c, e) < 0 ? e->code : stack_to_rollout(&c, args, e);
+		rc = write_rollout(&c, args, e);
 	else if (rc == 0 && (args->output || args->dry_run))
-		rc = convert(&c, e) < 0 ? e->code : deliver(&c, args, e);
+		rc = read_earlier_documents(&c, args, e) < 0 || convert(&c, e) < 0 ? e->code : deliver(&c, args, e);
 	else if (rc == 0)
 		rc = apply(&c, args, e);
 	compose_free(&c);
@@ -396,6 +354,7 @@ static const struct cli_option options[] = {{.name = "--override", .has_value = 
 					    {.name = "--profile", .has_value = true},
 					    {.name = "--data", .has_value = true},
 					    {.name = "--restart"},
+					    {.name = "--unmount"},
 					    {.name = "--rollout", .has_value = true},
 					    {.name = "--overwrite", .has_value = true},
 					    {.name = "--volumes"},

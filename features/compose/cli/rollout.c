@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Wraps the documents of a stack in a rollout. Mounted files become documents of kind file, and each secret becomes a
- * secret of the hub. The settings of an existing rollout stay. */
+ * Wraps the documents of a stack in a rollout. Mounted files become documents of kind file, and each password becomes a
+ * secret of the hub, also where it is only a part of a value or a file. The settings of an existing rollout stay. */
 #include "features/compose/cli/rollout.h"
 
 #include "base/codec.h"
 #include "base/derive.h"
 #include "features/azure/azure.h"
+#include "features/compose/internal.h"
 #include "features/fleet/kinds/fleet.h"
 #include "proto/resource/write.h"
 
@@ -19,10 +20,10 @@
 #include <unistd.h>
 
 #define ROLLOUT_FILE "rollout.yaml"
-#define SECRETS_FILE "secrets.yaml"
 #define ANY_ADDRESS  "192.0.2.1"
 
 struct wrapping {
+	struct compose *c;
 	const char *name;
 	json_t *files, *secrets; /* documents */
 	size_t bytes;
@@ -42,6 +43,102 @@ const char *stack_rollout_address(const struct args *args)
 	return is_placeholder && option_value(args, "--rollout") ? ANY_ADDRESS : args->address;
 }
 
+/* ---- passwords ---- */
+
+/* Returns the first placeholder in @text that a site fills, or the end. */
+static const char *find_placeholder(const char *text)
+{
+	for (; *(text = strchrnul(text, '$')); text++)
+		if ((strncmp(text, "${values.", strlen("${values.")) == 0 ||
+		     strncmp(text, "${site.", strlen("${site.")) == 0) &&
+		    strchr(text, '}'))
+			break;
+	return text;
+}
+
+/* Makes @value a secret of the hub, and returns its placeholder. */
+static const char *hide(struct wrapping *w, const char *use, const char *value)
+{
+	char name[NAME_BYTES_MAX];
+	json_t *doc;
+
+	(void)name_derive(name, sizeof name, "%s.%s", w->name, use);
+	for (size_t i = 0; (doc = json_array_get(w->secrets, i)) && strcmp(member(doc, "name"), name) != 0; i++)
+		continue;
+	if (doc && strcmp(member(doc, "value"), value) != 0)
+		return hide(w, compose_format(w->c, "%s-again", use), value);
+	if (!doc)
+		(void)json_array_append_new(w->secrets,
+					    json_pack("{ss ss ss}", "kind", "secret", "name", name, "value", value));
+	return compose_format(w->c, "${values.%s}", name);
+}
+
+/* A site fills placeholders only once, so each part between them becomes a secret of its own. */
+static const char *hide_all_but_placeholders(struct wrapping *w, const char *use, const char *text)
+{
+	const char *result = "";
+
+	for (unsigned part = 1; *text;) {
+		const char *at = find_placeholder(text), *end = *at ? strchr(at, '}') + 1 : at;
+
+		if (at > text)
+			result = compose_format(w->c, "%s%s", result,
+						hide(w, part == 1 ? use : compose_format(w->c, "%s.%u", use, part),
+						     compose_format(w->c, "%.*s", (int)(at - text), text)));
+		part += at > text;
+		result = compose_format(w->c, "%s%.*s", result, (int)(end - at), at);
+		text = end;
+	}
+	return result;
+}
+
+/* Returns the longest of the stack's passwords with which @text begins, or NULL. */
+static const char *password_at(const struct compose *c, const char *text)
+{
+	const char *password, *longest = nullptr;
+	json_t *unused;
+
+	MEMBERS_FOREACH (c->passwords, password, unused)
+		if (strncmp(text, password, strlen(password)) == 0 && !*find_placeholder(password) &&
+		    (!longest || strlen(password) > strlen(longest)))
+			longest = password;
+	return longest;
+}
+
+/* Appends the text of a mounted file, with a placeholder for each of the stack's passwords, or for a private key. */
+static void hide_passwords(struct wrapping *w, const char *file, const char *text, struct buf *ret)
+{
+	const char *placeholder = find_placeholder(text);
+
+	if (strstr(text, "PRIVATE KEY-----") && strlen(text) <= FIELD_LINES_BYTES_MAX) {
+		buf_printf(ret, "%s", hide_all_but_placeholders(w, compose_name(w->c, NAME_BYTES_MAX, file), text));
+		return;
+	}
+	for (size_t n; *text; text += n) {
+		const char *password = text == placeholder ? nullptr : password_at(w->c, text);
+
+		n = password ? strlen(password) : text == placeholder ? strcspn(text, "}") + 1 : 1;
+		if (password)
+			buf_printf(ret, "%s",
+				   hide(w,
+					compose_name(w->c, NAME_BYTES_MAX,
+						     value_text(json_object_get(w->c->passwords, password))),
+					password));
+		else
+			buf_append(ret, text, n);
+		if (text + n > placeholder)
+			placeholder = find_placeholder(text + n);
+	}
+}
+
+static bool has_password(const struct compose *c, const struct buf *content)
+{
+	for (size_t i = 0; i < content->len; i++)
+		if (password_at(c, (const char *)content->data + i))
+			return true;
+	return false;
+}
+
 /* ---- files ---- */
 
 static int too_large(struct err *e)
@@ -54,21 +151,30 @@ static int add_content(struct wrapping *w, const char *path, json_t *doc, struct
 {
 	struct buf content = {0}, encoded = {0};
 	json_t *text;
+	int rc = 0;
 
 	if (file_read(path, FLEET_DOCUMENTS_BYTES_MAX, &content, e) < 0)
 		return e->code;
 	w->bytes += content.len;
 	buf_append(&content, "", 1);
 	text = strlen((char *)content.data) == content.len - 1 ? json_string((char *)content.data) : NULL;
-	if (text && (strstr((char *)content.data, "${values.") || strstr((char *)content.data, "${site.")))
-		(void)json_object_set_new(doc, "expand", json_true());
-	if (!text)
+	if (text)
+		hide_passwords(w, member(doc, "name"), (char *)content.data, &encoded);
+	else if (has_password(w->c, &content))
+		rc = err_set(
+			e, PROTO_E_INVALID,
+			"%.200s has a password, but is not UTF-8 text, so the rollout would show it: remove it there",
+			path);
+	else
 		base64_append(content.data, content.len - 1, &encoded);
-	(void)json_object_set_new(doc, text ? "text" : "base64",
-				  text ? text : json_stringn((char *)encoded.data, encoded.len));
+	buf_append(&encoded, "", 1);
+	if (text && (strstr((char *)encoded.data, "${values.") || strstr((char *)encoded.data, "${site.")))
+		(void)json_object_set_new(doc, "expand", json_true());
+	text_put(doc, text ? "text" : "base64", (char *)encoded.data);
+	json_decref(text);
 	buf_free(&content);
 	buf_free(&encoded);
-	return 0;
+	return rc;
 }
 
 static int add_path(struct wrapping *w, const char *path, const char *name, bool follows, struct err *e);
@@ -147,16 +253,6 @@ static int wrap_container(struct wrapping *w, json_t *doc, struct err *e)
 	return rc;
 }
 
-static void wrap_secret(struct wrapping *w, json_t *doc)
-{
-	char name[NAME_BYTES_MAX];
-
-	(void)name_derive(name, sizeof name, "%s.%s", w->name, member(doc, "name"));
-	(void)json_array_append_new(
-		w->secrets, json_pack("{ss ss ss}", "kind", "secret", "name", name, "value", member(doc, "value")));
-	(void)json_object_set_new(doc, "value", json_sprintf("${values.%s}", name));
-}
-
 /* The first document is the stack's network, which would occupy a subnet at every site. */
 static void drop_unused_network(json_t *documents)
 {
@@ -167,7 +263,6 @@ static void drop_unused_network(json_t *documents)
 		(void)json_array_remove(documents, 0);
 }
 
-/* A value that has a placeholder already comes from the site. */
 static int wrap(struct wrapping *w, struct compose *c, const char *address, struct err *e)
 {
 	int rc = 0;
@@ -177,8 +272,8 @@ static int wrap(struct wrapping *w, struct compose *c, const char *address, stru
 		json_t *doc = json_array_get(c->documents, i);
 		const char *value = member(doc, "value");
 
-		if (value[0] && !strstr(value, "${site.") && !strstr(value, "${values."))
-			wrap_secret(w, doc);
+		if (value[0])
+			text_put(doc, "value", hide_all_but_placeholders(w, member(doc, "name"), value));
 		if (address != c->address && strcmp(member(doc, "address"), ANY_ADDRESS) == 0)
 			(void)json_object_set_new(doc, "address", json_string(address));
 		rc = wrap_container(w, doc, e);
@@ -236,66 +331,88 @@ static int write_file(const char *directory, const char *name, const struct buf 
 	return file_make_folder(directory, 0755, e) < 0 ? e->code : file_replace(path, text->data, text->len, mode, e);
 }
 
-static int read_old(const struct args *args, const char *name, struct buf *ret, struct err *e)
+/* A .gitignore that exists is the user's. */
+int stack_write_files(const char *directory, const char *name, const struct buf *text, json_t *secrets, struct err *e)
 {
+	struct buf hidden = {0}, ignored = {0};
 	char path[PATH_MAX];
-	int rc;
+	int rc = write_file(directory, name, text, 0644, e);
 
-	if (args->output) {
-		(void)snprintf(path, sizeof path, "%s/" ROLLOUT_FILE, args->output);
-		return access(path, F_OK) == 0 ? file_read(path, YAML_BYTES_MAX, ret, e) : 0;
-	}
-	rc = args->dry_run ? 0 : edit_fetch((struct args[]){*args}, FLEET_ROLLOUT_KIND, name, ret, e);
+	azure_write_yaml(secrets, &hidden);
+	buf_printf(&ignored, "/" SECRETS_FILE "\n");
+	(void)snprintf(path, sizeof path, "%s/.gitignore", directory);
+	if (rc == 0 && hidden.len > 0 && access(path, F_OK) < 0)
+		rc = write_file(directory, ".gitignore", &ignored, 0644, e);
+	if (rc == 0 && hidden.len > 0)
+		rc = write_file(directory, SECRETS_FILE, &hidden, 0600, e);
+	buf_free(&hidden);
+	buf_free(&ignored);
+	return rc;
+}
+
+int stack_read_rollout(struct compose *c, const struct args *args, struct buf *ret, struct err *e)
+{
+	const char *name = option_value(args, "--rollout");
+	const char *path = args->output ? compose_format(c, "%s/" ROLLOUT_FILE, args->output) : name;
+	int rc = 0;
+
+	if (!name_is_valid(name))
+		return err_set(e, PROTO_E_INVALID, "--rollout: invalid name '%.64s'", name);
+	if (args->output && access(path, F_OK) == 0)
+		rc = file_read(path, YAML_BYTES_MAX, ret, e);
+	else if (!args->output && !args->dry_run)
+		rc = edit_fetch((struct args[]){*args}, FLEET_ROLLOUT_KIND, name, ret, e);
+	if (rc == 0 && ret->len > 0)
+		compose_use_documents(c, path, compose_format(c, "%.*s", (int)ret->len, (const char *)ret->data));
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
 }
 
-static int deliver(const struct args *args, const struct buf *rollout, struct buf *secrets, struct err *e)
+static int deliver(const struct args *args, const struct buf *rollout, json_t *secrets, struct err *e)
 {
+	bool has_secrets = json_array_size(secrets) > 0;
 	struct args applying = *args;
+	struct buf text = {0};
+	int rc;
 
 	if (args->dry_run)
 		return fwrite(rollout->data, 1, rollout->len, stdout) == rollout->len
 			       ? 0
 			       : err_set(e, -EIO, "write the standard output");
 	if (!args->output) {
-		buf_printf(secrets, "%s", secrets->len > 0 ? "---\n" : "");
-		buf_append(secrets, rollout->data, rollout->len);
+		azure_write_yaml(secrets, &text);
+		buf_printf(&text, "%s", has_secrets ? "---\n" : "");
+		buf_append(&text, rollout->data, rollout->len);
 		applying.address = NULL;
-		return edit_apply(&applying, "<rollout>", secrets, e);
+		rc = edit_apply(&applying, "<rollout>", &text, e);
+		buf_free(&text);
+		return rc;
 	}
-	if (write_file(args->output, ROLLOUT_FILE, rollout, 0644, e) < 0 ||
-	    (secrets->len > 0 && write_file(args->output, SECRETS_FILE, secrets, 0600, e) < 0))
+	if (stack_write_files(args->output, ROLLOUT_FILE, rollout, secrets, e) < 0)
 		return e->code;
 	if (args->json)
-		(void)printf("{\"has_secrets\": %s}\n", secrets->len > 0 ? "true" : "false");
+		(void)printf("{\"has_secrets\": %s}\n", has_secrets ? "true" : "false");
 	else
 		(void)printf("wrote %s/" ROLLOUT_FILE "%s\n", args->output,
-			     secrets->len > 0 ? "; apply " SECRETS_FILE " first, and keep it out of git" : "");
+			     has_secrets ? "; apply " SECRETS_FILE " first, and keep it out of git" : "");
 	return 0;
 }
 
-int stack_to_rollout(struct compose *c, const struct args *args, struct err *e)
+int stack_to_rollout(struct compose *c, const struct args *args, const struct buf *old, struct err *e)
 {
-	struct wrapping w = {option_value(args, "--rollout"), json_array(), json_array(), 0};
-	struct buf old = {0}, rollout = {0}, secrets = {0};
-	int rc = name_is_valid(w.name) ? wrap(&w, c, args->address, e)
-				       : err_set(e, PROTO_E_INVALID, "--rollout: invalid name '%.64s'", w.name);
+	struct wrapping w = {c, option_value(args, "--rollout"), json_array(), json_array(), 0};
+	struct buf rollout = {0};
+	int rc = wrap(&w, c, args->address, e);
 
 	if (rc == 0 && option_value(args, "--data"))
 		rc = err_set(e, PROTO_E_INVALID, "--data does not work with --rollout: each site has its own data");
 	for (void *at = json_object_iter(c->notes); rc == 0 && at; at = json_object_iter_next(c->notes, at))
 		print_warning("%s", json_object_iter_key(at));
 	if (rc == 0)
-		rc = read_old(args, w.name, &old, e);
+		rc = write_rollout(&w, c->documents, old, &rollout, e);
 	if (rc == 0)
-		rc = write_rollout(&w, c->documents, &old, &rollout, e);
-	azure_write_yaml(w.secrets, &secrets);
-	if (rc == 0)
-		rc = deliver(args, &rollout, &secrets, e);
+		rc = deliver(args, &rollout, w.secrets, e);
 	json_decref(w.files);
 	json_decref(w.secrets);
-	buf_free(&old);
 	buf_free(&rollout);
-	buf_free(&secrets);
 	return rc;
 }

@@ -4,6 +4,7 @@
 
 #include "cli/vms/exec.h"
 #include "cli/arguments/size.h"
+#include "cli/output/result_table.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,36 +51,23 @@ static const char *reserved_by(const struct msgpack_object *stack, char ret[CELL
 	return ret;
 }
 
+static void add_cell(struct table *t, const char *key, const struct msgpack_object *stack)
+{
+	char text[CELL_BYTES];
+
+	if (strcmp(key, "ready_vms") == 0)
+		table_cell(t, "%llu/%zu", (unsigned long long)number_of(stack, key),
+			   unpack_count(unpack_key(stack, "vms")));
+	else
+		table_cell(t, "%s", text_or(stack, key, "never", text));
+}
+
 int command_stack_ls(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"NAME", "STATE", "READY", "ADDRESS", "RESERVED", "BACKUP", "DRILL"};
-	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "stack.list", NULL, &answer, e);
-	const struct msgpack_object *stacks = unpack_key(answer.result, "stacks"), *stack;
-	char text[CELL_BYTES];
-	struct table t;
+	static const struct result_view view = {"stacks", "Stack", "no stacks (kedge import compose.yaml)", add_cell,
+						.has_projects = true};
 
-	if (rc == 0 && args->json) {
-		print_json(answer.result, 0);
-	} else if (rc == 0 && unpack_count(stacks) == 0) {
-		(void)puts("no stacks (kedge import compose.yaml)");
-	} else if (rc == 0) {
-		table_begin(&t, ARRAY_LEN(titles), titles);
-		for (size_t i = 0; (stack = unpack_at(stacks, i)); i++) {
-			table_cell(&t, "%s", text_or(stack, "name", "-", text));
-			table_cell(&t, "%s", text_or(stack, "state", "-", text));
-			table_cell(&t, "%llu/%zu", (unsigned long long)number_of(stack, "ready_vms"),
-				   unpack_count(unpack_key(stack, "vms")));
-			table_cell(&t, "%s", text_or(stack, "address", "-", text));
-			table_cell(&t, "%s", reserved_by(stack, text));
-			table_cell(&t, "%s", text_or(stack, "last_backup", "never", text));
-			table_cell(&t, "%s", text_or(stack, "last_drill", "never", text));
-		}
-		table_add_projects(&t, stacks);
-		table_print(&t, "");
-	}
-	rpc_free(&answer);
-	return rc;
+	return ask_and_list(args, "stack.list", nullptr, &view, e);
 }
 
 /* ---- one stack ---- */

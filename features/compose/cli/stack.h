@@ -29,24 +29,29 @@ int command_stack_show(const struct args *args, struct err *e);
 
 /* ---- control.c ---- */
 
-/* Start the VMs that @chosen marks, in order, and wait until they are ready. */
-[[nodiscard]] int stack_start(const struct args *args, const struct stack *s, const bool *chosen, struct err *e);
-[[nodiscard]] int stack_stop(const struct args *args, const struct stack *s, struct err *e);
-/* One line, or with --json an object with the stack's name and @key. */
-void stack_report(const struct args *args, const char *key, const char *text);
+/* Send @method for the stack, with @more parameters. With --dry-run it prints the plan, and returns DRY_RUN_DONE. On a
+ * terminal, a plan that loses data is confirmed first. */
+[[nodiscard]] int stack_request(const struct args *args, const char *method, const struct arg *more,
+				struct rpc_answer *ret, struct err *e);
+/* The same, and wait for the job. @ret may be NULL. */
+[[nodiscard]] int stack_run_job(const struct args *args, const char *method, const struct arg *more,
+				struct rpc_answer *ret, struct err *e);
+[[nodiscard]] int stack_await_vm(const struct args *args, const char *vm, struct err *e);
+/* Unless @rc is an error, print one line, or with --json an object with the stack's name and @key. Returns @rc. */
+int stack_report(const struct args *args, int rc, const char *key, const char *text);
+int command_stack_rm(const struct args *args, struct err *e);
 int command_stack_start(const struct args *args, struct err *e);
 int command_stack_stop(const struct args *args, struct err *e);
 int command_stack_logs(const struct args *args, struct err *e);
 int command_stack_exec(const struct args *args, struct err *e);
 int command_stack_run(const struct args *args, struct err *e);
 
-/* ---- points.c, restore.c, remove.c ---- */
+/* ---- points.c and restore.c ---- */
 
 int command_stack_snapshot(const struct args *args, struct err *e);
 int command_stack_backup(const struct args *args, struct err *e);
 int command_stack_drill(const struct args *args, struct err *e);
 int command_stack_rollback(const struct args *args, struct err *e);
 int command_stack_restore(const struct args *args, struct err *e);
-int command_stack_rm(const struct args *args, struct err *e);
 
 #endif

@@ -54,14 +54,6 @@ void container_end_uploads(const struct args *args, bool are_used);
 [[nodiscard]] int container_send_files(const struct args *args, struct vm_spec *vm, struct container_disks *ret_present,
 				       struct err *e);
 
-struct container_abilities {
-	struct err error; /* why @encrypts is unknown */
-	bool encrypts;
-};
-
-/* Of the cluster. After a failure it has none, and a later request reports that. */
-struct container_abilities container_ask_abilities(const struct args *args);
-
 /* ---- bundle.c ---- */
 
 struct bundle_source {

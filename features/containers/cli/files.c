@@ -43,17 +43,6 @@ static int ask_cluster(struct sending *s, struct container_disks *ret, struct er
 	return rc;
 }
 
-struct container_abilities container_ask_abilities(const struct args *args)
-{
-	struct rpc_answer answer = {0};
-	struct container_abilities ret = {0};
-
-	(void)ask_call(args, ASK_READ, "vm.files", ARGS(ARG_STR("name", "none")), &answer, &ret.error);
-	ret.encrypts = flag_of(answer.result, "encrypts");
-	rpc_free(&answer);
-	return ret;
-}
-
 static struct volume_spec *disk_at(struct vm_spec *vm, const char *path)
 {
 	for (struct container_use use = {0}; container_next_use(&vm->container, &use);)

@@ -33,7 +33,7 @@ ADD_OR_START = """
     fleet approve, fleet host-witnesses, fleet retry,
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
     node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
-    vm start, volume attach, volume export, stack backup, stack snapshot, stack start"""
+    vm start, volume attach, volume export"""
 KEEP_GUESTS_AND_DATA = "balance, encryption rewrap, timing set, usage, user enrol-totp, user password, user unlock"
 REMOVE_ONLY_THEIR_OWN = "backup drill, fleet offer, rehearsal run, selftest, stack drill"
 ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh, stack exec, stack run"

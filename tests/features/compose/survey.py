@@ -41,7 +41,8 @@ def convert(directory, *args, variables=None):
                 raise harness.KedgeError(argv, done)
             if argv[0] == "import":
                 notes = json.loads(done.stdout)["left_out"]
-        return list(yaml.load_all(Path(to, "vms.yaml").read_text("utf-8"), yaml.BaseLoader)), notes
+        return [document for path in sorted(Path(to).glob("*.yaml"), reverse=True)
+                for document in yaml.load_all(path.read_text("utf-8"), yaml.BaseLoader)], notes
 
 
 def reference(directory, *args, variables=None):

@@ -241,7 +241,7 @@ class Conversion(Files):
             printed = survey.run([harness.BUILD + "/kedge", "import", ".", *args], directory).stdout
             self.assertIn("TZ=UTC", printed)
             self.assertNotIn("hunter2", printed)
-        self.assertEqual((directory / "out/vms.yaml").stat().st_mode & 0o777, 0o600)
+        self.assertEqual((directory / "out/secrets.yaml").stat().st_mode & 0o777, 0o600)
 
 
 class Reference(Files):

@@ -40,12 +40,20 @@ class Pasted(wizard_case.Wizards, test_ui.UiCase):
         self.assertEqual(vms["shop-db"]["container"]["secrets"], [{"secret": "PASSWORD=shop-db.PASSWORD"}])
         self.assertEqual(["image-data" in str(vms[name]["disks"]) for name in ("shop-db", "shop-web")], [True, True])
 
+        b.go("stacks/shop")
+        b.click("Update", "main button")
+        self.proceed(compose=STACK.replace("cap_add: [ALL]", "hostname: base"))
+        self.proceed(variables="HUB=" + host)
+        self.finish_task("Update stack")
+        self.assertEqual(self.stored("vm")["shop-db"]["container"]["hostname"], "base")
+
     def test_the_route_needs_a_login_and_has_only_the_given_variables(self):
         body = {"name": "s", "file": "services: {a: {image: '${PATH:?missing}'}}"}
         self.assertEqual(web.Client(self.c.node(1)).request("POST", "/v1/compose", body).status, 401)
         response = self.api.request("POST", "/v1/compose", body)
         self.assertEqual(response.status, 400)
         self.assertIn(b"set the variable PATH", response.body)
+        self.assertIn(b"stack 'none' not found", self.api.request("POST", "/v1/stacks/none/stop", {}).body)
 
 
 if __name__ == "__main__":

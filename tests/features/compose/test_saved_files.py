@@ -6,6 +6,7 @@ import subprocess
 
 import survey
 import test_compose
+import yaml
 
 import harness
 
@@ -39,7 +40,7 @@ class SavedFiles(test_compose.Files):
             self.assertEqual([d["value"] for d in documents.values() if "value" in d], [text])
 
     def test_a_password_is_hidden_in_other_variables_too(self):
-        documents, notes = self.convert("""
+        documents, _ = self.convert("""
             services:
               app:
                 image: a
@@ -51,7 +52,43 @@ class SavedFiles(test_compose.Files):
                   ".env": "GRAPH_PASSWORD=graph-1\nCACHE_PASSWORD=cache-2\n",
                   "a.env": "ARGS=-p in-file-4\nTOKEN=in-file-4\n"})
         self.assertEqual(documents["vm", "shop-app"]["container"]["env"], ["PORT=81"])
-        self.assertIn("command: it contains the value of CACHE_PASSWORD", notes)
+        self.assertNotIn("cache-2", str(documents["vm", "shop-app"]))
+
+    def test_no_password_is_in_a_file_for_git(self) -> None:
+        """And a site gets each value as it was written."""
+        values = {"URL": "pg://u:hunter2@db/${values.store}?x=${site.name}", "TOKEN": "${site.name}hunter2"}
+        files = {"app.conf": "login hunter2 at ${site.name}\n", "tls.key": "-----BEGIN PRIVATE KEY-----\nhunter3\n"}
+        command = ["run", "-phunter2", "--requirepass", "hunter4", "--token=hunter5", "pg://u:hunter6@db"]
+        service = {"image": "a", "command": command, "volumes": [f"./{name}:/etc/{name}:ro" for name in files],
+                   "environment": {name: value.replace("$", "$$") for name, value in values.items()}}
+        directory = self.write({**files, ".env": "DB_PASSWORD=hunter2\n",
+                                "compose.yaml": json.dumps({"name": "s", "services": {"a": service}})})
+        for name, args in (("vms", []), ("rollout", ["--rollout", "r"])):
+            done = survey.run([harness.BUILD + "/kedge", "import", ".", "--output", name, *args], directory)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertNotIn("hunter", (directory / name / f"{name}.yaml").read_text())
+            self.assertEqual((directory / name / ".gitignore").read_text(), "/secrets.yaml\n")
+        self.assertEqual(survey.run([harness.BUILD + "/kedge", "validate", "-f", "rollout/rollout.yaml"],
+                                    directory).stderr, "")
+        secrets = list(yaml.safe_load_all((directory / "rollout/secrets.yaml").read_text()))
+        rendered = set()
+        for document in yaml.safe_load_all(yaml.safe_load((directory / "rollout/rollout.yaml").read_text())["documents"]):
+            text = document.get("value") or document.get("text") or ""
+            for secret in secrets:
+                text = text.replace("${values." + secret["name"] + "}", secret["value"])
+            rendered.add(text)
+        self.assertLessEqual({*values.values(), *files.values(), *command[3:]}, rendered)
+
+    def test_a_vm_keeps_its_name_when_a_service_joins_it(self) -> None:
+        services = {"db": {"image": "a", "volumes": ["data:/data"]}}
+        directory = self.write({"compose.yaml": ""})
+        for more in ({}, {"backup": {"image": "a", "volumes": ["data:/data:ro"]}}):
+            (directory / "compose.yaml").write_text(
+                json.dumps({"name": "s", "services": services | more, "volumes": {"data": None}}))
+            for name, args in (("vms", ["--force"]), ("rollout", ["--rollout", "r"])):
+                survey.run([harness.BUILD + "/kedge", "import", ".", "--output", name, *args], directory)
+                text = (directory / name / f"{name}.yaml").read_text()
+                self.assertEqual(("s-db" in text, "s-backup" in text, "backup" in text), (True, False, bool(more)))
 
     def test_two_services_never_share_a_secret(self):
         services = {"a": {"image": "a", "environment": {"b.KEY": "1"}},

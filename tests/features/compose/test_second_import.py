@@ -63,7 +63,9 @@ class SecondImport(Services, test_compose.Files):
         before = [self.run_kedge("get", *each) for each in objects]
         self.load(*self.address, web=WEB | {"ports": ["80:80"], "stop_grace_period": "9s"})
         self.assertEqual([self.run_kedge("get", *each) for each in objects], before)
-        self.load(*self.address, web=WEB | {"ports": ["80:80"], "volumes": []})
+        with self.assertRaisesRegex(harness.KedgeError, "no longer mount the data at /data.*--unmount"):
+            self.load(*self.address, web=WEB | {"ports": ["80:80"], "volumes": []})
+        self.load(*self.address, "--unmount", web=WEB | {"ports": ["80:80"], "volumes": []})
         self.assertNotRegex(self.run_kedge("get", "vm", self.web), "shutdown-timeout: 9s|data:/data")
 
     def test_a_directory_of_the_same_name_is_another_stack(self):
@@ -107,6 +109,11 @@ class SecondImport(Services, test_compose.Files):
         self.load(*self.address, web=WEB | {"ports": ["80:80", "5432:5432"]})
         self.assertNotIn("not published", self.load(web=WEB | {"ports": ["80:80"]}))
         self.assertNotIn("5432", self.run_kedge("get", "load-balancer", self.stack))
+        self.load("--address", "10.77.0.200", web=WEB | {"ports": ["80:80"]})
+        self.assertIn("10.77.0.200", self.run_kedge("get", "load-balancer", self.stack))
+        self.load("--output", str(self.directory / "out"), web=WEB | {"ports": ["80:80"]})  # which knows no address
+        self.run_kedge("apply", "-f", str(self.directory / "out/vms.yaml"))
+        self.assertIn("10.77.0.200", self.run_kedge("get", "load-balancer", self.stack))
         self.load(web=WEB | {"ports": ["127.0.0.1:80:80"]})
         self.assertNotIn(self.stack, self.run_kedge("load-balancer", "ls"))
 
@@ -118,10 +125,22 @@ class SecondImport(Services, test_compose.Files):
         self.assertIn(f"kedge delete secret {self.web}.TOKEN", notes)
 
     def test_a_stopped_service_starts(self):
-        """An import that is interrupted while it replaces an image leaves the same state."""
         self.load()
-        with self.assertRaisesRegex(harness.KedgeError, "(?s)is stopped, and starts.*no node has 64 MiB"):
+        with self.assertRaisesRegex(harness.KedgeError, "no node has 64 MiB"):
             self.load(web=WEB | {"scale": 1})  # these nodes run no guests
+
+    def test_documents_from_elsewhere_get_the_same_checks(self) -> None:
+        def apply(name: str, **services: dict) -> None:
+            self.load("--output", str(self.directory / name), **services)
+            self.run_kedge("apply", "-f", str(self.directory / name / "vms.yaml"))
+
+        self.load()
+        self.once_filled("vm", "set", self.web, "description=till")
+        apply("same")
+        self.assertRegex(self.run_kedge("get", "vm", self.web), "(?s)^(?!.*compose-import).*description: till")
+        for name, services in (("joined", {"web": WEB, "backup": WEB}), ("renamed", {"shop": WEB})):
+            with self.assertRaisesRegex(harness.KedgeError, f"would start without the data that vm '{self.web}' has"):
+                apply(name, **services)
 
     def test_a_stack_stays_in_its_project(self):
         self.c.apply(1, "{kind: project, name: shop, quota: {vms: 1}}\n---\n{kind: project, name: other}")

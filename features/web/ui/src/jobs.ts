@@ -39,8 +39,11 @@ async function endOf(id: string): Promise<Job> {
 
 /** Resolves once the job exists. Its outcome is reported on whichever page is shown by then. */
 export async function runJob(what: string, method: JobMethod, parameters: Doc): Promise<void> {
+  watchJob(what, (await rpc(method, parameters)).id ?? '');
+}
+
+export function watchJob(what: string, id: string): void {
   const report = (text: string, isError = false): void => toast(what + text, isError, what);
-  const { id = '' } = await rpc(method, parameters);
   invalidate();
   report(' started');
   endOf(id).then(

@@ -23,7 +23,7 @@ const USUAL_TARGET = 'Each VM’s usual target';
 const ORIGINAL = 'The original VM', COPY = 'A copy';
 
 const AUTOMATIC = 'Automatic', ALWAYS = 'Always, with VSS on Windows', NEVER = 'Never (crash-consistent)';
-const FREEZE: Schema = {
+export const FREEZE: Schema = {
   enum: [AUTOMATIC, ALWAYS, NEVER], default: AUTOMATIC, description: 'a guest with an agent first writes its saved files to the disks',
 };
 const VOLUMES: Schema = {
@@ -66,11 +66,11 @@ function snapshotTargetField(): Schema | false {
   return names.length > 0 && { enum: [IN_CLUSTER, ...names], default: IN_CLUSTER, title: 'Location', description: 'a snapshot in the cluster is lost with it' };
 }
 
-function freezeParameters(choice: Json): Doc {
+export function freezeParameters(choice: Json): Doc {
   return choice === ALWAYS ? { freeze: true } : choice === NEVER ? { crash_consistent: true } : {};
 }
 
-function snapshotRequest(vm: string, { name, target, freeze }: Doc): Doc {
+export function snapshotRequest(vm: string, { name, target, freeze }: Doc): Doc {
   return { name: vm, snapshot: name, target: target === IN_CLUSTER ? BUILTIN : target, ...freezeParameters(freeze) };
 }
 
@@ -126,7 +126,7 @@ export function backUpAll(vms: Vm[]): void {
   });
 }
 
-function snapshotFields(): Fields {
+export function snapshotFields(): Fields {
   return { name: { 'x-kedge-example': 'before-upgrade' }, target: snapshotTargetField(), freeze: FREEZE };
 }
 

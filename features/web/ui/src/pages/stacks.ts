@@ -1,33 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compose stacks, and the operations on a whole stack.
 import { rpc } from '../api';
-import { addressOf, BUILTIN, Listing, Point, targets, vmNamed } from '../backup/data';
-import { backUpAll, snapshotAll } from '../backup/operations';
+import { targets } from '../backup/data';
+import { FREEZE, freezeParameters, snapshotFields, snapshotRequest } from '../backup/operations';
 import { Child, h, redraw } from '../dom';
 import { STAY_OPEN, toast } from '../dialog';
-import { bytes, moment, withoutHint } from '../format';
-import { runJob } from '../jobs';
-import { askFor, Fields } from '../prompt';
+import { bytes, capitalize, moment, withoutHint } from '../format';
+import { runJob, watchJob } from '../jobs';
+import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { Query, query, read } from '../query';
-import { href, Page } from '../route';
+import { Stack, StackBackup, StackMember, StackStart } from '../results';
+import { go, href, Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
-import { Doc, Vm } from '../types';
+import { Doc } from '../types';
 import { ago, badge, card, changeButton, facts, heading, joined, link, loaded, note, notFound, soft, Tone } from '../widgets';
-import { Work } from '../wizards/work';
-
-interface Member {
-  name: string; state: string; run: boolean; completed: boolean; disabled: boolean; after: string[];
-  health: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
-  services: { name: string; image: string | null }[];
-}
-
-/** Each of `vms` follows those that it depends on. */
-interface Stack {
-  name: string; project: string; state: string; address: string | null; reserved_bytes: number; ready_vms: number;
-  last_backup: string | null; last_drill: string | null; has_configuration_backup: boolean; recovery_plan: string | null;
-  vms: Member[];
-}
+import { updateStack } from '../wizards/compose';
+import { openWizard } from '../wizards/wizard';
 
 interface RebuildPlan { repository: string; point: string; time: string; objects: { kind: string; name: string; action: string; reason: string | null }[] }
 
@@ -42,10 +31,6 @@ function stateBadge({ state }: Stack): Child {
   return badge(TONES[state] ?? 'off', state);
 }
 
-function vmsOf(stack: Stack): Vm[] {
-  return stack.vms.flatMap(({ name }) => vmNamed(name) ?? []);
-}
-
 function targetFields(): Fields {
   const names = (targets() ?? []).map(({ name }) => name);
   return { target: names.length > 0 && { enum: names, default: names[0], description: 'where the backups are' } };
@@ -53,79 +38,78 @@ function targetFields(): Fields {
 
 // ---- operations ----
 
-/** The cluster makes each wait for its dependencies, which are requested before it. */
-async function start(members: Member[]): Promise<void> {
-  for (const { name } of members) await rpc('vm.start', { name });
+function warn({ warning }: { warning?: string }): void {
+  if (warning) toast(capitalize(warning), true);
   invalidate();
 }
 
-async function stop(stack: Stack, work: Work): Promise<void> {
-  for (const { name, run } of [...stack.vms].reverse()) {
-    work.begin(`Shutting down ${name}…`);
-    if (run) await rpc('vm.stop', { name });
-    await work.poll(async () => (await read<{ stacks: Stack[] }>('stack.list', { name: stack.name })).stacks
-      .every(({ vms }) => vms.every(vm => vm.name !== name || vm.state === 'stopped')));
-  }
-  invalidate();
-}
-
-function progressOf(work: Work): () => Child {
-  return () => work.activity && note('busy', work.activity, ' Keep this browser tab open.');
-}
-
-function askStart(stack: Stack): void {
+function askStart({ name, project }: Stack): void {
   askFor({
-    title: `Start ${stack.name}`, confirm: 'Start', text: () => h('p', {}, 'Each service starts after those that it depends on. Completed jobs do not run again.'),
-    submit: () => start(stack.vms.filter(vm => !vm.completed && !vm.disabled)),
+    title: `Start ${name}`, confirm: 'Start', text: () => h('p', {}, 'Each service starts after those that it depends on. Completed jobs do not run again.'),
+    submit: async () => warn(await rpc<StackStart>('stack.start', { name, project })),
   });
 }
 
-function askStop(stack: Stack): void {
-  const work = new Work();
+function askStop({ name, project }: Stack): void {
   askFor({
-    title: `Shut down ${stack.name}`, confirm: 'Shut down', isDestructive: true, outcome: progressOf(work),
+    title: `Shut down ${name}`, confirm: 'Shut down', isDestructive: true,
     text: () => h('p', {}, 'Each service stops before those that it depends on.'),
-    submit: () => stop(stack, work).finally(() => work.begin('')),
+    submit: () => runJob(`Shutdown of ${name}`, 'stack.stop', { name, project }),
   });
 }
 
-function askDrill(stack: Stack): void {
+/** Without `project`, because the configuration belongs to none. */
+async function takePoints(what: string, parameters: Doc): Promise<void> {
+  const result = await rpc<StackBackup>('stack.backup', parameters);
+  for (const { subject, id } of result.jobs) watchJob(`${what} of ${subject}`, id);
+  warn(result);
+}
+
+function askSnapshot({ name, project }: Stack): void {
   askFor({
-    title: `Run a drill of ${stack.name}`, confirm: 'Run drill', fields: targetFields,
+    title: `Create a snapshot of ${name}`, confirm: 'Create snapshot', required: ['name'], fields: snapshotFields,
+    text: () => h('p', {}, 'All VMs of the stack are saved together, each at its own instant.'),
+    submit: values => takePoints('Snapshot', { ...snapshotRequest(name, values), project }),
+  });
+}
+
+function askBackup({ name }: Stack): void {
+  askFor({
+    title: `Back up ${name}`, confirm: 'Back up', fields: () => ({ ...targetFields(), freeze: FREEZE }),
+    text: () => h('p', {}, 'All VMs of the stack are backed up. For an admin, so are its network, secrets and load balancer.'),
+    submit: ({ target, freeze }) => takePoints('Backup', { name, target, ...freezeParameters(freeze) }),
+  });
+}
+
+function askDrill({ name, project }: Stack): void {
+  askFor({
+    title: `Run a drill of ${name}`, confirm: 'Run drill', fields: targetFields,
     text: () => h('p', {}, 'Copies of the running services are restored from their newest backups into a closed network. ',
       'The drill passes once all are healthy, and removes them. It needs as much space and memory as the stack, which is not affected.'),
-    submit: ({ target }) => runJob(`Drill of ${stack.name}`, 'backup.drill', { name: (stack.vms.find(vm => vm.run) ?? stack.vms[0])?.name, target }),
+    submit: ({ target }) => runJob(`Drill of ${name}`, 'stack.drill', { name, project, target }),
   });
 }
 
-async function findSnapshot(name: string, at: string): Promise<Point> {
-  const ask = (target?: string): Promise<Listing> => rpc<Listing>('backup.points', { name, at, target });
-  const [point] = (await ask(BUILTIN).catch(() => ask())).points;
-  if (point?.snapshot !== at) throw new Error(`${name} has no snapshot named ${at}. Nothing was changed.`);
-  await rpc('backup.rollback', { ...addressOf(point), dry_run: true });
-  return point;
-}
-
-/** After a failure, the stack stays stopped, because its VMs may hold different times. */
-async function rollBack(stack: Stack, snapshot: string, work: Work): Promise<void> {
-  const points = await Promise.all(stack.vms.map(({ name }) => findSnapshot(name, snapshot)));
-  await stop(stack, work);
-  for (const point of points) {
-    work.begin(`Rolling back ${point.vm}…`);
-    await work.completeJob('backup.rollback', addressOf(point));
-  }
-  await start(stack.vms.filter(vm => vm.run));
-  toast(`${stack.name} was rolled back to ${snapshot}`);
-}
-
-function askRollback(stack: Stack): void {
-  const work = new Work();
+function askRollback({ name, project }: Stack): void {
   askFor({
-    title: `Roll back ${stack.name}`, confirm: 'Roll back', isDestructive: true, required: ['snapshot'], outcome: progressOf(work),
+    title: `Roll back ${name}`, confirm: 'Roll back', isDestructive: true, required: ['snapshot'],
     text: () => h('p', {}, 'The stack is shut down, all its disks return to the snapshot, and it starts again. ',
       'Their current content is first saved as snapshots named before-rollback-…, so you can undo this.'),
     fields: () => ({ snapshot: { description: 'a name that every VM of the stack has a snapshot of' } }),
-    submit: ({ snapshot }) => rollBack(stack, String(snapshot), work).finally(() => work.begin('')),
+    submit: ({ snapshot }) => runJob(`Rollback of ${name}`, 'stack.rollback', { name, project, at: snapshot }),
+  });
+}
+
+function askRemoval({ name, project }: Stack): void {
+  askFor({
+    title: `Remove ${name}`, confirm: 'Remove', isDestructive: true,
+    text: () => h('p', {}, 'Its containers, network and load balancer are deleted. Its volumes and secrets remain for the next import.'),
+    fields: () => ({ confirmation: confirmationField(name) }),
+    submit: async values => {
+      checkConfirmation(name, values);
+      await runJob(`Removal of ${name}`, 'stack.remove', { name, project });
+      go(href('stacks'));
+    },
   });
 }
 
@@ -182,7 +166,7 @@ export function stacksPage(): Page {
   };
 }
 
-function healthCell({ run, completed, state, health }: Member): Child {
+function healthCell({ run, completed, state, health }: StackMember): Child {
   const tones = { ready: 'good', progressing: 'busy', failed: 'bad' } as const;
   if (!run) return badge('off', completed ? 'completed' : state);
   return [badge(tones[health.state], health.state), health.reason && soft(` ${withoutHint(health.reason)}`)];
@@ -193,8 +177,10 @@ function actionsOf(stack: Stack): Child {
   return hasRole('operator', true) && !['standby', 'testing'].includes(stack.state) && [
     stack.vms.some(vm => !vm.run && !vm.completed && !vm.disabled) && changeButton('Start', () => askStart(stack)),
     runs && changeButton('Shut down', () => askStop(stack)),
-    changeButton('Snapshot', () => snapshotAll(vmsOf(stack))), changeButton('Roll back', () => askRollback(stack)),
-    changeButton('Back up', () => backUpAll(vmsOf(stack))), changeButton('Drill', () => askDrill(stack)),
+    changeButton('Update', () => void openWizard(updateStack, { stack: stack.name })),
+    changeButton('Snapshot', () => askSnapshot(stack)), changeButton('Roll back', () => askRollback(stack)),
+    changeButton('Back up', () => askBackup(stack)), changeButton('Drill', () => askDrill(stack)),
+    changeButton('Remove', () => askRemoval(stack)),
   ];
 }
 

@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The cluster operates and updates a stack without its client. The guests are stand-ins."""
+import itertools
+import json
+import socket
+
+import harness
+import rpc
+import stand_ins
+from stand_ins import effects, text_of, vm
+
+SERVICES = {"db": [], "app": ["shop-db"], "web": ["shop-app"]}
+ORDER = ["shop-" + name for name in SERVICES]
+SESSIONS = itertools.count(1)
+
+
+def documents(**fields: object) -> list[dict]:
+    """As the converter labels them, and in the wrong order."""
+    return [vm("shop-" + name, placement={"after": after}, **fields,
+               labels={"compose-stack": "shop", "compose-service": name, "compose-import": "true"},
+               disks=[stand_ins.disk("root", labels={"compose-stack": "shop"})])
+            for name, after in reversed(SERVICES.items())]
+
+
+class Operations(harness.ClusterCase):
+    slow = True
+    nodes = 3
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = stand_ins.Cluster(cls.nodes, name=cls.__name__)
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.c.apply(None, text_of(*documents()))
+        self.wait_state("healthy")
+
+    def tearDown(self) -> None:
+        self.c.command(None, "stack", "rm", "shop", "--volumes", timeout=120)
+        self.c.wait_for(lambda: not self.c.kedge(None, "volume", "ls")["volumes"], 60, "the volumes are erased")
+        super().tearDown()
+
+    def wait_state(self, state: str) -> None:
+        self.c.wait_for(lambda: self.c.kedge(None, "stack", "ls")["stacks"][0]["state"] == state, 90, state)
+
+    def request(self, method: str, **params: object) -> dict:
+        """Returns at once, as if the client were killed."""
+        with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
+            s.connect(self.c.node(1).dir + "/run/ctl.sock")
+            s.sendall(rpc.pack([0, 1, method, [{"session": next(SESSIONS), "num": 1, **params}]]))
+            _, _, error, result = rpc.unpack(replies.read)
+        self.assertIsNone(error)
+        return result
+
+    def job(self, name: str) -> dict:
+        return self.c.kedge(None, "job", "show", name)["job"]
+
+    def events(self, text: str) -> list[str]:
+        return [e["object"] for e in self.c.kedge(None, "events", "--limit", "1000")["events"]
+                if e["kind"] == "vm" and text in e["text"]]
+
+    def test_dry_runs_change_nothing(self) -> None:
+        self.c.command(1, "stack", "snapshot", "shop", "tried")
+        jobs = self.c.kedge(1, "job", "ls")["jobs"]
+        for args, wanted in ((["stop"], {"stop"}), (["start"], set()), (["snapshot", "other"], set()),
+                             (["rollback", "tried"], {"restart", "replace"}), (["rm"], {"remove"})):
+            plan = self.c.kedge(1, "stack", args[0], "shop", *args[1:], "--dry-run")
+            self.assertEqual(effects(plan), {(effect, name) for effect in wanted for name in ORDER})
+        refused = self.c.command(1, "stack", "rollback", "shop", "missing", check=False)
+        self.assertIn("nothing was changed", refused.stderr)
+        self.assertEqual(self.c.kedge(1, "job", "ls")["jobs"], jobs)
+
+    def test_a_stop_and_a_start_keep_the_order(self) -> None:
+        job = self.request("stack.stop", name="shop")["id"]
+        self.c.wait_for(lambda: self.job(job)["state"] == "succeeded", 90, "the stop ends")
+        self.assertEqual(self.events("stopped by")[-3:], ORDER[::-1])
+        self.assertEqual(self.request("stack.start", name="shop", before="shop-web")["vms"], ORDER[:2])
+        self.wait_state("partial")
+        self.c.command(1, "stack", "start", "shop")
+        self.assertEqual(self.events("start requested")[-3:], ORDER)
+
+    def test_an_update_restarts_in_order_and_only_with_consent(self) -> None:
+        guests = [self.c.qemus(name)[0].pid for name in ORDER]
+        plan = self.request("resource.apply", documents=documents(cpu="baseline"))
+        self.assertIn("wait for a restart of " + ", ".join(ORDER), json.dumps(plan["effects"]))
+        self.c.wait_for(lambda: all(self.c.vm(1, name)["next_start"] for name in ORDER), 60, "the nodes report it")
+        self.assertEqual([self.c.qemus(name)[0].pid for name in ORDER], guests)
+        self.request("resource.apply", documents=documents(cpu="baseline"), restart_stacks=True)
+        self.wait_state("healthy")
+        self.assertEqual(self.events("start requested")[-3:], ORDER)
+        self.assertEqual({self.c.argument(name, "-cpu") for name in ORDER}, {"baseline"})
+        self.assertNotIn("effects", self.request("resource.apply", documents=documents(cpu="baseline"),
+                                                 restart_stacks=True))
+
+    def test_a_rollback_outlives_its_client_and_its_node(self) -> None:
+        self.c.command(1, "stack", "snapshot", "shop", "good")
+        self.c.command(1, "vm", "stop", "shop-web", "--wait")
+        job = self.request("stack.rollback", name="shop", at="good")["id"]
+        self.assertIn("is busy", self.c.command(1, "stack", "start", "shop", check=False).stderr)
+        self.c.wait_for(lambda: self.c.vm(1, "shop-db")["want"] == "stopped", 60, "the stack stops")
+        node = self.c.node(self.job(job)["node"])
+        self.c.kill_node(node.number)
+        self.c.wait_for(lambda: self.job(job)["attempt"] > 1, 90, "another node takes the job")
+        self.c.start(node.number)
+        self.c.wait_for(lambda: self.job(job)["state"] not in ("pending", "running"), 180, "the job ends")
+        self.assertEqual(self.job(job)["error"], None)
+        self.wait_state("partial")
+        self.assertEqual([self.c.vm(None, name)["want"] for name in ORDER], ["running", "running", "stopped"])
+        inner = [j for j in self.c.kedge(None, "job", "ls")["jobs"] if j["kind"] == "backup-rollback"]
+        self.assertEqual(sorted(j["object"] for j in inner), sorted(ORDER))
+        self.assertEqual({j["actor"] for j in inner}, {self.job(job)["actor"]})
+
+
+if __name__ == "__main__":
+    harness.main()
