@@ -51,6 +51,47 @@ export type Attachment = {
   owner: string; serial: string; plugged: boolean;
 };
 
+export type AuditCheck = {
+  entries: number; anchored: number; anchors: Json[]; problems: AuditCheckProblem[]; outdated?: boolean;
+};
+
+export type AuditCheckProblem = {
+  file: string; text: string;
+};
+
+export type AuditCopy = {
+  bytes: number; outdated?: boolean;
+};
+
+export type AuditEntry = {
+  seq: number; time: string; node: string; user: string; role: string; source: string; via: string; action: string;
+  object: string; detail: string; outcome: string; credential: string; repeats: number; prev: string; hash: string;
+};
+
+export type AuditNode = {
+  node: string; entries: number; anchored: number;
+};
+
+export type AuditProblem = {
+  node: string; file: string; copy: boolean; text: string;
+};
+
+export type AuditSearch = {
+  lines: string; outdated?: boolean;
+};
+
+export type AuditTrail = {
+  entries: AuditEntry[]; next: string | null; unreachable: AuditUnreachable[]; outdated?: boolean;
+};
+
+export type AuditUnreachable = {
+  node: string; reason: string;
+};
+
+export type AuditVerification = {
+  intact: boolean; problems: AuditProblem[]; nodes: AuditNode[]; unreachable: AuditUnreachable[]; outdated?: boolean;
+};
+
 export type AvailabilityReport = {
   target: number; rows: MonthlyAvailability[]; outdated?: boolean;
 };
@@ -307,6 +348,39 @@ export type DryRun = {
 
 export type Effect = {
   effect: string; kind: string; name: string; text: string;
+};
+
+export type EncryptionGroup = {
+  'any-of': string[];
+};
+
+export type EncryptionJob = {
+  id: string; volume: string; overwrite?: 'in-place' | 'flash' | 'copy-on-write' | 'unknown';
+};
+
+export type EncryptionJobs = {
+  jobs: EncryptionJob[]; unencrypted_snapshots: string | null;
+};
+
+export type EncryptionNode = {
+  name: string; state: 'plaintext' | 'waiting' | 'converting' | 'joining' | 'encrypted'; up: boolean;
+  checked: boolean; follows_policy: boolean; can_unlock: boolean; recovery_key_id: string; problem: string;
+  depends_on: string[]; providers: EncryptionProvider[]; unencrypted?: UnencryptedFiles;
+};
+
+export type EncryptionPolicyStatus = {
+  active: boolean;
+};
+
+export type EncryptionProvider = {
+  name: string; state: 'ok' | 'unreachable' | 'refused' | 'rejected'; has_slot: boolean; opens: boolean;
+  error: string;
+};
+
+export type EncryptionState = {
+  state: 'off' | 'enabling' | 'active'; require: EncryptionGroup[]; recovery_key_id: string;
+  recovery_public_key: string; new_volumes: 'encrypted' | 'plain'; unencrypted_volumes: string[];
+  unencrypted_snapshots: string[]; unencrypted_images?: string[]; nodes: EncryptionNode[]; outdated?: boolean;
 };
 
 export type Event = {
@@ -600,9 +674,17 @@ export type KeptReplicaList = {
   volumes: KeptReplica[];
 };
 
+export type KeyProviderStatus = {
+  on_node?: boolean;
+};
+
+export type KeyProviderTest = {
+  node: string; wrapped: boolean; outdated?: boolean;
+};
+
 export type LoadBalancerStatus = {
   state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
-  up: number; down: number; backends: ServiceTarget[];
+  detail?: 'address-taken'; up: number; down: number; backends: ServiceTarget[];
 };
 
 export type LoginIndex = {
@@ -627,7 +709,7 @@ export type MaintenanceWindowStatus = {
 
 export type ManagementAddressStatus = {
   state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
-  url: string;
+  detail?: 'address-taken'; url: string;
 };
 
 export type Method = {
@@ -1153,6 +1235,51 @@ export type SourceStatus = {
   checked: string | null; syncing: boolean; plan?: SourcePlan;
 };
 
+export type Stack = {
+  name: string; project: string;
+  state: 'healthy' | 'starting' | 'partial' | 'failing' | 'stopped' | 'standby' | 'testing'; ready_vms: number;
+  address: string | null; reserved_bytes: number; last_backup: string | null; last_drill: string | null;
+  has_configuration_backup: boolean; recovery_plan: string | null; vms: StackMember[];
+};
+
+export type StackBackup = {
+  jobs: StackBackupJob[]; warning?: string;
+};
+
+export type StackBackupJob = {
+  subject: string; id: string;
+};
+
+export type StackInventory = {
+  exists: boolean; address: string | null; project: string | null; directory: string | null; vms: Doc[];
+  volumes: string[]; outdated?: boolean;
+};
+
+export type StackList = {
+  stacks: Stack[]; outdated?: boolean;
+};
+
+export type StackMember = {
+  name: string; state: string; run: boolean; completed: boolean; disabled: boolean; has_points: boolean;
+  health: Health; after: string[]; reports_services: boolean; services: StackService[];
+};
+
+export type StackObject = {
+  kind: string; name: string;
+};
+
+export type StackRemoval = {
+  id: string; deleted: StackObject[]; kept: StackObject[];
+};
+
+export type StackService = {
+  name: string; image: string | null;
+};
+
+export type StackStart = {
+  vms: string[]; warning?: string;
+};
+
 export type StrandedVolume = {
   name: string; vm: string | null; forced: boolean; node: string | null;
   replica: 'unchanged' | 'outdated' | 'half-resynced' | 'incomplete' | 'none'; outdated_since: string | null;
@@ -1205,6 +1332,10 @@ export type Trend = {
 
 export type Uncovered = {
   kind: string; name: string;
+};
+
+export type UnencryptedFiles = {
+  images: number; audit_files: number; swap: string | null;
 };
 
 export type UnusedFiles = {
@@ -1368,7 +1499,7 @@ export type VolumeStatusList = {
 
 export type VpnStatus = {
   state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
-  up: number; down: number; public_key: string | null; tunnels: ServiceTarget[];
+  detail?: 'address-taken'; up: number; down: number; public_key: string | null; tunnels: ServiceTarget[];
 };
 
 export type VulnerabilityScanStatus = {
@@ -1395,16 +1526,29 @@ export type ZoneCapacity = {
   name: string; failure: FailureCost;
 };
 
+export interface Statuses {
+  'backup-target': BackupTargetStatus; 'budget': BudgetStatus; 'device': DeviceStatus;
+  'directory-user': DirectoryUserStatus; 'encryption-policy': EncryptionPolicyStatus; 'fleet-link': FleetLinkStatus;
+  'fleet-rollout': FleetRolloutStatus; 'fleet-site': FleetSiteStatus; 'host-update': HostUpdateStatus;
+  'identity-provider': IdentityProviderStatus; 'image-source': ImageSourceStatus; 'key-provider': KeyProviderStatus;
+  'load-balancer': LoadBalancerStatus; 'maintenance-window': MaintenanceWindowStatus;
+  'management-address': ManagementAddressStatus; 'metrics-target': MetricsTargetStatus; 'network': NetworkStatus;
+  'node-profile': NodeProfileStatus; 'notification': NotificationStatus; 'ova-import': OvaImportStatus;
+  'patch-plan': PatchPlanStatus; 'policy': PolicyStatus; 'project': ProjectStatus; 'secret': SecretStatus;
+  'source': SourceStatus; 'user': UserStatus; 'user-token': UserTokenStatus; 'vm-set': VmSetStatus; 'vm': VmStatus;
+  'volume': VolumeStatus; 'vpn': VpnStatus; 'vulnerability-scan': VulnerabilityScanStatus;
+  'web-server': WebServerStatus;
+}
+
 export interface Results {
   'access.list': AccessList; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
-  'alert.unsilence': Record<string, never>; 'api.describe': MethodList; 'apply': Changes;
-  'audit.list': Record<string, never>; 'audit.verify': Record<string, never>;
-  'availability.report': AvailabilityReport; 'backup-target.test': TargetTest; 'backup.adopt': SnapshotAdoption;
-  'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId; 'backup.export': JobId;
-  'backup.export_key': BackupKey; 'backup.fetch': PointFileChunk; 'backup.files': PointFileList;
-  'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList; 'backup.prune': JobId;
-  'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId; 'backup.run': JobId;
-  'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
+  'alert.unsilence': Record<string, never>; 'api.describe': MethodList; 'apply': Changes; 'audit.list': AuditTrail;
+  'audit.verify': AuditVerification; 'availability.report': AvailabilityReport; 'backup-target.test': TargetTest;
+  'backup.adopt': SnapshotAdoption; 'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId;
+  'backup.export': JobId; 'backup.export_key': BackupKey; 'backup.fetch': PointFileChunk;
+  'backup.files': PointFileList; 'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList;
+  'backup.prune': JobId; 'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId;
+  'backup.run': JobId; 'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
   'capacity.forecast': CapacityForecast; 'capacity.show': Capacity; 'capacity.simulate': FailureSimulation;
   'cert.list': CertificateList; 'cert.pin': Record<string, never>; 'cert.record': Record<string, never>;
   'cert.revoke': CertificateRevoked; 'cert.rotate_ca': CaRotation; 'compliance.assess': Assessment;
@@ -1433,7 +1577,9 @@ export interface Results {
   'dry_run.pool.import': DryRun; 'dry_run.site.cancel_reboot': DryRun; 'dry_run.site.end_test': DryRun;
   'dry_run.site.failover': DryRun; 'dry_run.site.handover': DryRun; 'dry_run.site.reboot': DryRun;
   'dry_run.site.rebuild': DryRun; 'dry_run.site.resume': DryRun; 'dry_run.site.shutdown': DryRun;
-  'dry_run.site.sync': DryRun; 'dry_run.site.test': DryRun; 'dry_run.timing.set': DryRun;
+  'dry_run.site.sync': DryRun; 'dry_run.site.test': DryRun; 'dry_run.stack.backup': DryRun;
+  'dry_run.stack.drill': DryRun; 'dry_run.stack.remove': DryRun; 'dry_run.stack.rollback': DryRun;
+  'dry_run.stack.start': DryRun; 'dry_run.stack.stop': DryRun; 'dry_run.timing.set': DryRun;
   'dry_run.token.create': DryRun; 'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun;
   'dry_run.user.unlock': DryRun; 'dry_run.vm-set.drained': DryRun; 'dry_run.vm.cancel_move': DryRun;
   'dry_run.vm.encrypt': DryRun; 'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun;
@@ -1443,7 +1589,7 @@ export interface Results {
   'dry_run.volume.export': DryRun; 'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun;
   'dry_run.volume.unexport': DryRun; 'dry_run.volume.unlock': DryRun; 'dry_run.volume.verify': DryRun;
   'encryption.recovery_key': Record<string, never>; 'encryption.rewrap': Record<string, never>;
-  'encryption.status': Record<string, never>; 'events': Events; 'failover.list': FailoverList;
+  'encryption.status': EncryptionState; 'events': Events; 'failover.list': FailoverList;
   'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
   'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
   'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
@@ -1451,7 +1597,7 @@ export interface Results {
   'image.catalog': Catalog; 'image.convert': JobId; 'image.download': JobId; 'image.have': FileCopies;
   'image.install': JobId; 'image.list': ImageList; 'image.rm': Record<string, never>;
   'incident.annotate': Record<string, never>; 'incident.list': IncidentList; 'incident.show': IncidentReport;
-  'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': Record<string, never>;
+  'job.cancel': JobId; 'job.list': JobList; 'job.show': JobDetails; 'key-provider.test': KeyProviderTest;
   'login.end': Record<string, never>; 'login.list': CliLogins; 'login.revoke': LoginRevocation;
   'metrics': MetricsText; 'metrics.history': MetricsHistory; 'metrics.top': MetricsTop;
   'network.list': NetworkOverviewList; 'node.abandon': Abandonment; 'node.address': Record<string, never>;
@@ -1473,22 +1619,24 @@ export interface Results {
   'site.handover': JobId; 'site.reboot': RebootStarted; 'site.rebuild': JobId; 'site.rebuild_plan': RebuildPlan;
   'site.resume': PowerCancelled; 'site.show': SitePower; 'site.shutdown': SiteShutdown; 'site.sync': JobId;
   'site.test': JobId; 'site.versions': SiteVersions; 'site.vms': SiteMembers; 'source.sync': Record<string, never>;
-  'stack.list': Record<string, never>; 'status': ClusterStatus; 'task.list': TaskList; 'timing.set': Timing;
-  'timing.show': Timing; 'token.create': JoinToken; 'token.seed': Record<string, never>; 'usage.report': UsageReport;
+  'stack.backup': StackBackup; 'stack.drill': JobId; 'stack.inventory': StackInventory; 'stack.list': StackList;
+  'stack.remove': StackRemoval; 'stack.rollback': JobId; 'stack.start': StackStart; 'stack.stop': JobId;
+  'status': ClusterStatus; 'task.list': TaskList; 'timing.set': Timing; 'timing.show': Timing;
+  'token.create': JoinToken; 'token.seed': Record<string, never>; 'usage.report': UsageReport;
   'user.activity': Record<string, never>; 'user.change_password': UserCredential; 'user.enrol_totp': UserCredential;
   'user.grant': UserCredential; 'user.new_totp': TotpOffer; 'user.password': UserCredential;
   'user.remove_totp': UserCredential; 'user.reset_totp': UserCredential; 'user.set_totp': UserCredential;
   'user.token': UserCredential; 'user.unlock': Record<string, never>; 'vm-set.drained': Record<string, never>;
   'vm.agent': GuestAgentAnswer; 'vm.cancel_move': Record<string, never>; 'vm.console': ConsoleOutput;
-  'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList; 'vm.encrypt': Record<string, never>; 'vm.erase': Impact;
+  'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList; 'vm.encrypt': EncryptionJobs; 'vm.erase': Impact;
   'vm.explain': VmExplanation; 'vm.files': ContainerFiles; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
   'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>; 'vm.list': VmStatusList; 'vm.move': Migration;
   'vm.patch': PatchRun; 'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>;
   'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>;
   'vm.screen': ScreenOutput; 'vm.show': VmDetails; 'vm.start': VmStarted; 'vm.stop': Record<string, never>;
   'vm.undelete': VmUndeleted; 'volume.attach': Record<string, never>; 'volume.detach': Record<string, never>;
-  'volume.encrypt': Record<string, never>; 'volume.export': Record<string, never>;
-  'volume.force': Record<string, never>; 'volume.list': VolumeStatusList; 'volume.set_aside': VolumeSetAside;
-  'volume.show': VolumeDetails; 'volume.unexport': Record<string, never>; 'volume.unlock': Record<string, never>;
-  'volume.verify': VolumeDetails; 'web.show': NodeWebServer;
+  'volume.encrypt': EncryptionJobs; 'volume.export': Record<string, never>; 'volume.force': Record<string, never>;
+  'volume.list': VolumeStatusList; 'volume.set_aside': VolumeSetAside; 'volume.show': VolumeDetails;
+  'volume.unexport': Record<string, never>; 'volume.unlock': Record<string, never>; 'volume.verify': VolumeDetails;
+  'web.show': NodeWebServer;
 }
