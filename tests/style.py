@@ -86,7 +86,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
                                                    "mask", "notify", "spawn", "utf16")] + [
     "base/child_files.h", "base/overwrite.h", "base/storage/data_file.h", "store/volumes/guest_files.h",
     "volume/nbd/nbd_wire.h",
-    "proto/call.h", "proto/result.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
+    "proto/call.h", "proto/result.h", "proto/resource/presets.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
     "proto/resource/variables.h",
     "net/leased.h", "net/validity.h", "store/volumes/rewinds.h", "base/container_names.h",
     "base/cluster_name.h",
@@ -172,7 +172,7 @@ MESSAGE_SEARCHES = {
     "agent/api/objects/views.c": (["REASON_PROGRAM"], STORED_REASON),
     "agent/host/guest_container.c": (["REASON_"], STORED_REASON),
     "agent/node/node_rules.c": (["REASON_"], STORED_REASON),
-    **dict.fromkeys(("features/backup/liveness.c", "features/second_site/job.c", "features/compose/api/feature.c",
+    **dict.fromkeys(("features/backup/liveness.c", "features/second_site/job.c", "features/compose/api/members.c",
                      "features/containers/api/repair.c"), (["REASON_"], STORED_REASON)),
     "agent/node/node_power_off.c": (["REASON_"], STORED_REASON),
     "store/database/session.c": ([" since revision "], "an answer that an earlier level has stored without a code"),

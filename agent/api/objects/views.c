@@ -61,7 +61,7 @@ void view_vm_live(struct api *api, const char *name, struct buf *ret)
 }
 
 /* How much is shown of a VM. */
-enum detail { WITHOUT_DEFINITION, AS_LISTED, IN_FULL };
+enum detail { WITHOUT_DEFINITION, WITH_BLANK_DEFINITION, AS_LISTED, IN_FULL };
 
 struct vm_row {
 	struct shown_vm shown;
@@ -70,7 +70,7 @@ struct vm_row {
 	struct store_node room;
 	char project[NAME_BYTES_MAX], answers[REASON_BYTES_MAX];
 	const char *want, *node, *reason, *reason_code;
-	bool has_definition, is_detailed, has_program_ended, is_isolated;
+	bool has_definition, has_blank_definition, is_detailed, has_program_ended, is_isolated;
 };
 
 #define S struct store_vm
@@ -91,9 +91,11 @@ static const struct result definition_result = {"VmDefinition", definition_keys}
 /* Only a client that asks for a brief status gets no definition, so these keys are not optional. */
 static void put_definition(const void *row, struct result_out *out)
 {
+	static struct store_vm blank; /* not const, which would store its zeroes in the program */
 	const struct vm_row *r = row;
 
-	result_put_row(out, r->has_definition ? r->vm : nullptr);
+	if (r->has_definition || r->has_blank_definition)
+		result_put_row(out, r->has_definition ? r->vm : &blank);
 }
 
 static void put_fields(const void *row, struct result_out *out)
@@ -154,7 +156,8 @@ static void describe_vm(struct api *api, const struct store_vm *vm, enum detail 
 	*r = (struct vm_row){.shown = {api, vm},
 			     .vm = vm,
 			     .want = vm->spec.run ? "running" : "stopped",
-			     .has_definition = detail != WITHOUT_DEFINITION,
+			     .has_definition = detail >= AS_LISTED,
+			     .has_blank_definition = detail == WITH_BLANK_DEFINITION,
 			     .is_detailed = detail == IN_FULL,
 			     .is_isolated = store_is_isolated(api->store, vm->spec.name)};
 	look_at_vm(api, vm, &r->live);
@@ -194,7 +197,7 @@ static bool pack_vm_items(struct api *api, struct listing *l, enum detail detail
 		if (!vm->is_export && scope_shows(api, api->caller, "vm", vm->spec.name))
 			pack_vm(api, &l->p, vm, detail);
 		else if (scope_has_console(api, api->caller, vm->spec.name))
-			pack_vm(api, &l->p, vm, WITHOUT_DEFINITION);
+			pack_vm(api, &l->p, vm, WITH_BLANK_DEFINITION);
 		if (clock_boottime() >= l->until)
 			return false;
 	}

@@ -267,8 +267,8 @@ static void put_left_out(const void *row, struct result_out *out)
 {
 	const struct status_row *r = row;
 
-	if (r->left_out)
-		pack_copy(result_put_value(out), r->left_out);
+	for (size_t i = 0; i < unpack_count(r->left_out); i++)
+		pack_copy(result_put_value(out), unpack_at(r->left_out, i));
 }
 
 #define S struct status_row
@@ -277,7 +277,8 @@ static const struct result_key status_keys[] = {
 	{"job", RESULT_STRING | OR_NULL, FROM(status.job)},
 	{"error", RESULT_STRING | OR_NULL, FROM(status.error)},
 	{"warning", RESULT_STRING | OR_ABSENT, FROM(job.error)},
-	{"left_out", RESULT_ANY | OR_ABSENT, .put = put_left_out, .help = "what the source has, and the VMs lack"},
+	{"left_out", RESULT_STRING | AS_LIST, WHEN(left_out), .put = put_left_out,
+	 .help = "what the source has, and the VMs lack"},
 	{0},
 };
 #undef S

@@ -241,19 +241,25 @@ static void pack_disks(struct amendment *x, const struct msgpack_object *disks)
 	pack_end(&x->p);
 }
 
+static bool is_usual_priority(const char *key, const struct msgpack_object *value)
+{
+	uint64_t priority;
+
+	return strcmp(key, "priority") == 0 && unpack_u64(value, &priority) && priority == APPLY_PRIORITY_USUAL;
+}
+
 /* The flat shape has nil for a field that the document omits, and the default for the priority. */
 static void pack_field(struct amendment *x, const char *key, const struct msgpack_object *value)
 {
 	const struct store_vm *vm = x->is_vm ? node_find_vm(x->api->node, x->name) : nullptr;
 	const struct msgpack_object *old = unpack_key(x->old, key);
-	uint64_t priority;
 
 	if (is_listed("", key, " labels placement container ") &&
 	    (unpack_is_map(value) || (old && unpack_is_nil(value))))
 		pack_group(x, key, value);
 	else if (x->is_vm && strcmp(key, "disks") == 0 && unpack_is_array(value))
 		pack_disks(x, value);
-	else if (vm && strcmp(key, "priority") == 0 && unpack_u64(value, &priority) && priority == APPLY_PRIORITY_USUAL)
+	else if (vm && is_usual_priority(key, value))
 		pack_u64(&x->p, vm->spec.priority);
 	else
 		pack_copy(&x->p, old && unpack_is_nil(value) && !is_listed("", key, fields_of_file) ? old : value);

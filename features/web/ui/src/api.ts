@@ -174,8 +174,6 @@ export async function call<T = Doc>(method: string, url: string, options?: Optio
   return JSON.parse((await send(method, url, options)).text || '{}') as T;
 }
 
-export function rpc<M extends MethodName>(method: M, json?: Doc, options?: Options): Promise<Results[M]>;
-export function rpc<T = never>(method: [T] extends [never] ? never : string, json?: Doc): Promise<T>; // for pages/stacks.ts
 export function rpc<M extends MethodName>(method: M, json: Doc = {}, options?: Options): Promise<Results[M]> {
   return call('POST', path('rpc', method), { ...options, json });
 }

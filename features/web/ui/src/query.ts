@@ -58,8 +58,6 @@ function isStale(): boolean {
   return !state.status?.quorum;
 }
 
-export function read<M extends MethodName>(method: M, parameters?: Doc): Promise<Results[M]>;
-export function read<T = never>(method: [T] extends [never] ? never : string, parameters?: Doc): Promise<T>; // for pages/stacks.ts
 export function read<M extends MethodName>(method: M, parameters: Doc = {}): Promise<Results[M]> {
   return rpc(method, { ...parameters, stale: isStale() });
 }

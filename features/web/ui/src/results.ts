@@ -905,7 +905,7 @@ export type ObjectHealth = {
 
 export type OvaImportStatus = {
   state: 'importing' | 'imported' | 'failed'; job: string | null; error: string | null; warning?: string;
-  left_out?: Json;
+  left_out?: string[];
 };
 
 export type PatchPlanStatus = {

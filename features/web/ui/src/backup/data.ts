@@ -8,8 +8,6 @@ import { SITE_JOB } from '../site/data';
 import { kindNamed, state } from '../state';
 import { Backup, Doc, Job, Point, PointList, Repository, Resource, Vm } from '../types';
 
-export type { Point, PointList as Listing }; // for pages/stacks.ts
-
 /** A listing reads the storage, which may be slow and may charge for each request. */
 const LISTING_MAX_AGE_MS = 300e3;
 

@@ -9,7 +9,7 @@ import { bytes, capitalize, moment, withoutHint } from '../format';
 import { runJob, watchJob } from '../jobs';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { Query, query, read } from '../query';
-import { Stack, StackBackup, StackMember, StackStart } from '../results';
+import { RebuildPlan, Stack, StackMember } from '../results';
 import { go, href, Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
@@ -18,13 +18,11 @@ import { ago, badge, card, changeButton, facts, heading, joined, link, loaded, n
 import { updateStack } from '../wizards/compose';
 import { openWizard } from '../wizards/wizard';
 
-interface RebuildPlan { repository: string; point: string; time: string; objects: { kind: string; name: string; action: string; reason: string | null }[] }
-
 const REFRESH_MS = 5000;
 const TONES: Record<string, Tone> = { healthy: 'good', starting: 'busy', testing: 'busy', partial: 'warn', failing: 'bad' };
 
 function stacks(): Query<Stack[]> {
-  return query('stacks', REFRESH_MS, async () => (await read<{ stacks: Stack[] }>('stack.list')).stacks);
+  return query('stacks', REFRESH_MS, async () => (await read('stack.list')).stacks);
 }
 
 function stateBadge({ state }: Stack): Child {
@@ -46,7 +44,7 @@ function warn({ warning }: { warning?: string }): void {
 function askStart({ name, project }: Stack): void {
   askFor({
     title: `Start ${name}`, confirm: 'Start', text: () => h('p', {}, 'Each service starts after those that it depends on. Completed jobs do not run again.'),
-    submit: async () => warn(await rpc<StackStart>('stack.start', { name, project })),
+    submit: async () => warn(await rpc('stack.start', { name, project })),
   });
 }
 
@@ -60,7 +58,7 @@ function askStop({ name, project }: Stack): void {
 
 /** Without `project`, because the configuration belongs to none. */
 async function takePoints(what: string, parameters: Doc): Promise<void> {
-  const result = await rpc<StackBackup>('stack.backup', parameters);
+  const result = await rpc('stack.backup', parameters);
   for (const { subject, id } of result.jobs) watchJob(`${what} of ${subject}`, id);
   warn(result);
 }
@@ -107,14 +105,14 @@ function askRemoval({ name, project }: Stack): void {
     fields: () => ({ confirmation: confirmationField(name) }),
     submit: async values => {
       checkConfirmation(name, values);
-      await runJob(`Removal of ${name}`, 'stack.remove', { name, project });
+      watchJob(`Removal of ${name}`, (await rpc('stack.remove', { name, project })).id);
       go(href('stacks'));
     },
   });
 }
 
 function planView({ time, objects }: RebuildPlan): Child {
-  return [h('p', {}, `The stack as it was defined at ${moment(time)}:`),
+  return [h('p', {}, `The stack as it was defined${time ? ` at ${moment(time)}` : ''}:`),
     h('ul.results', {}, objects.map(({ kind, name, action, reason }) =>
       h('li', {}, h('b', {}, `${kind} ${name}`), badge(action === 'restore' ? 'good' : action === 'keep' ? 'off' : 'bad', action), reason && h('small', {}, reason))))];
 }
@@ -132,7 +130,7 @@ function askRestore(): void {
     submit: async values => {
       if (planned?.key === keyOf(values))
         return runJob(`Restore of ${String(values.stack)}`, 'site.rebuild', { ...values, repository: planned.plan.repository, point: planned.plan.point });
-      planned = { key: keyOf(values), plan: await rpc<RebuildPlan>('site.rebuild_plan', values) };
+      planned = { key: keyOf(values), plan: await rpc('site.rebuild_plan', values) };
       isCurrent = true;
       redraw();
       return STAY_OPEN;

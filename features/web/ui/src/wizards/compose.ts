@@ -8,7 +8,8 @@ import { Doc } from '../types';
 import { Source } from './machine';
 import { projectQuestion } from './project';
 import { Wizard } from './wizard';
-import { DryRun, dryRun } from './work';
+import { Changes } from '../results';
+import { dryRun } from './work';
 
 interface Stack { name: string; documents: Doc[]; left_out: string[]; exists: boolean }
 
@@ -56,7 +57,7 @@ export function composeSource(): Source {
       const [name = ''] = vms();
       work.begin('Pulling the images');
       if (!isChecked()) await work.createAfterPull(stack);
-      else work.result = await work.poll(() => call<DryRun>('POST', path('rpc', 'resource.apply'), { json: { ...update(), unmount }, isUnrepeatable: true }));
+      else work.result = await work.poll(() => call<Changes>('POST', path('rpc', 'resource.apply'), { json: { ...update(), unmount }, isUnrepeatable: true }));
       if (stack.exists) return { name, message: `Updated stack ${stack.name}`, page: href('stacks', stack.name) };
       return { name, message: `Created stack ${stack.name} with ${count(vms().length, 'container')}`, page: pageOf('vm', name) };
     },
