@@ -2,6 +2,7 @@
  * The leader's decisions about jobs. */
 #include "agent/job/leader.h"
 
+#include "agent/job/lanes.h"
 #include "agent/node/unreliable.h"
 #include "base/backoff.h"
 
@@ -47,13 +48,14 @@ static node_id_t choose_node(const struct store_job *job, const struct job_node 
 bool job_decide(const struct store_job *jobs, size_t n, const struct job_node nodes[NODES_MAX + 1], usec_t wall,
 		struct command_job_update *ret)
 {
-	unsigned load[NODES_MAX + 1] = {0};
+	unsigned load[JOB_LANES][NODES_MAX + 1] = {0};
 
 	for (size_t i = 0; i < n; i++)
-		load[jobs[i].node] += jobs[i].state == JOB_RUNNING && !store_job_is_backup(jobs[i].kind);
+		load[job_lane_of(jobs[i].kind)][jobs[i].node] +=
+			jobs[i].state == JOB_RUNNING && !store_job_is_backup(jobs[i].kind);
 	for (size_t i = 0; i < n; i++) {
 		const struct store_job *job = &jobs[i];
-		node_id_t node = awaits_node(job, wall) ? choose_node(job, nodes, load) : 0;
+		node_id_t node = awaits_node(job, wall) ? choose_node(job, nodes, load[job_lane_of(job->kind)]) : 0;
 
 		if (node)
 			*ret = (struct command_job_update){.action = JOB_ASSIGN, .node = node};

@@ -4,6 +4,7 @@
  * A slot is free, then working, then reporting. It repeats its report until the applied state shows that the attempt
  * is over, so a lost request or response needs no special handling. */
 #include "agent/job/attempt.h"
+#include "agent/job/lanes.h"
 #include "agent/service/service.h"
 #include "base/mask.h"
 #include "base/shorten.h"
@@ -15,6 +16,7 @@
 
 #define STEP_EVERY   (200 * USEC_PER_MS)
 #define REPORT_EVERY USEC_PER_SEC
+#define SLOTS        ((size_t)JOB_LANES * JOBS_PER_NODE)
 
 struct slot {
 	enum { SLOT_FREE, SLOT_WORKING, SLOT_REPORTING } state;
@@ -35,7 +37,7 @@ struct jobs {
 	uint64_t changes; /* store_changes() when @rows was read */
 	usec_t next_step;
 	bool is_proposing;
-	struct slot slots[JOBS_PER_NODE];
+	struct slot slots[SLOTS];
 	struct job_progress progress[JOBS_ACTIVE_MAX];
 	uv_work_t sweep;
 	struct buf kept; /* the job IDs whose files the latest sweep keeps */
@@ -111,9 +113,10 @@ static void worked_cb(uv_work_t *work, int status)
 
 static void ensure_started(struct jobs *jobs, const struct store_job *job)
 {
+	size_t first = (size_t)job_lane_of(job->kind) * JOBS_PER_NODE;
 	struct slot *s = NULL;
 
-	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+	for (size_t i = first; i < first + JOBS_PER_NODE; i++)
 		if (jobs->slots[i].state == SLOT_FREE)
 			s = &jobs->slots[i];
 		else if (strcmp(jobs->slots[i].attempt.job.id, job->id) == 0)
@@ -225,7 +228,7 @@ static void sweep(struct jobs *jobs)
 	for (size_t i = 0; i < jobs->n_rows; i++)
 		if (jobs->rows[i].state <= JOB_RUNNING)
 			buf_printf(&keep, "/%s/", jobs->rows[i].id);
-	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+	for (size_t i = 0; i < SLOTS; i++)
 		if (jobs->slots[i].state == SLOT_WORKING)
 			buf_printf(&keep, "/%s/", jobs->slots[i].attempt.job.id);
 	buf_append(&keep, "", 1);
@@ -253,7 +256,7 @@ void jobs_step(struct jobs *jobs)
 		return;
 	jobs->next_step = now + STEP_EVERY;
 	rows = jobs_all(jobs, &n);
-	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+	for (size_t i = 0; i < SLOTS; i++)
 		slot_step(jobs, &jobs->slots[i], now);
 	/* A restarted node catches up first, so that it does not repeat an attempt that is over. */
 	if (node_lease_valid(c->node) && node_knows(c->node) && !jobs->is_sweeping) {
@@ -280,7 +283,7 @@ struct jobs *jobs_open(const struct jobs_config *config)
 
 void jobs_close(struct jobs *jobs)
 {
-	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+	for (size_t i = 0; i < SLOTS; i++)
 		jobs->slots[i].attempt.control.cancel = true;
 	job_gate_close(jobs->gate);
 }
@@ -289,7 +292,7 @@ struct jobs *jobs_free(struct jobs *jobs)
 {
 	if (!jobs)
 		return NULL;
-	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+	for (size_t i = 0; i < SLOTS; i++)
 		release(&jobs->slots[i]);
 	job_gate_free(jobs->gate);
 	buf_free(&jobs->kept);

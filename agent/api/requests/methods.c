@@ -122,30 +122,32 @@ static int vm_show(struct api *api, const struct msgpack_object *params, struct 
 
 /* ---- changes ---- */
 
-static int vm_want(const struct msgpack_object *params, struct change *c, bool run, bool hard, struct err *e)
+static int vm_want(struct api *api, const struct msgpack_object *params, struct change *c, bool run, bool hard,
+		   struct err *e)
 {
 	struct command_vm_want body = {.run = run, .hard = hard};
 	int rc = get_name(params, body.name, e);
 
-	if (rc == 0)
-		change_add(c, &command_vm_want_type, &body);
-	return rc;
+	if (rc < 0)
+		return rc;
+	change_add(c, &command_vm_want_type, &body);
+	system_disk_add_wish(api, body.name, run, c);
+	return 0;
 }
 
 static int vm_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return placement_admit_start(api, params, c, e) < 0 ? e->code : vm_want(params, c, true, false, e);
+	return placement_admit_start(api, params, c, e) < 0 ? e->code : vm_want(api, params, c, true, false, e);
 }
 
-static int vm_stop(struct api *, const struct msgpack_object *params, struct change *c, struct err *e)
+static int vm_stop(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return vm_want(params, c, false, false, e) < 0 ? e->code : shutdown_plan_timeout(params, c, e);
+	return vm_want(api, params, c, false, false, e) < 0 ? e->code : shutdown_plan_timeout(params, c, e);
 }
 
 static int vm_kill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	(void)api;
-	return vm_want(params, c, false, true, e);
+	return vm_want(api, params, c, false, true, e);
 }
 
 static int check_cpu(struct api *api, const char *name, struct err *e)

@@ -7,6 +7,7 @@
  * starts the VM and ends the job. Whatever else ends the job starts the VM with its old disk. */
 #include "agent/api/vms/system_disk.h"
 
+#include "agent/api/requests/scope.h"
 #include "agent/job/attempt.h"
 #include "base/derive.h"
 #include "store/database/trial.h"
@@ -148,6 +149,24 @@ void system_disk_add_resumption(struct api *api, const struct store_job *job, st
 
 	if (is_active(job) && job->attempt > 0 && load(api->store, job, &s))
 		(void)add_start(api->store, &s, c, nullptr);
+}
+
+/* A job's spec cannot change, so another job takes its place. */
+void system_disk_add_wish(struct api *api, const char *vm, bool run, struct change *c)
+{
+	const struct store_job *job = system_disk_find_job(api, vm);
+	struct command_job_update cancel = {.action = JOB_CANCEL};
+	char project[NAME_BYTES_MAX];
+	struct step s;
+
+	if (!job || !load(api->store, job, &s) || s.spec.starts == run)
+		return;
+	memcpy(cancel.id, job->id, sizeof cancel.id);
+	text_fit(cancel.error, sizeof cancel.error, "another job continues it");
+	change_add(c, &command_job_update_type, &cancel);
+	if (store_project_of(api->store, "vm", vm, project))
+		scope_enter(project, c);
+	system_disk_add_job(&s.old, s.spec.image, run, c);
 }
 
 /* Returns PROTO_E_NOT_YET until it has added the exchange of the disks. */

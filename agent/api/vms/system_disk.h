@@ -22,6 +22,8 @@ void system_disk_add_job(const struct store_volume *old, const char *image, bool
 const struct store_job *system_disk_find_job(struct api *api, const char *vm);
 /* If @job is such a job and has stopped its VM, add the start of that. */
 void system_disk_add_resumption(struct api *api, const struct store_job *job, struct change *c);
+/* If @vm has such a job, make that leave it running or stopped, as a user has now asked with @run. */
+void system_disk_add_wish(struct api *api, const char *vm, bool run, struct change *c);
 
 /* From the node that runs the attempt: take the job's next step. */
 int method_vm_replace_disk(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

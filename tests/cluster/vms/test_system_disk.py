@@ -82,6 +82,14 @@ class SystemDisk(unittest.TestCase):
         self.await_state("b", "succeeded")
         self.assertEqual(self.disks("b"), {"b.root": "v2", "b.root-v1": None})
 
+    def test_a_stop_meanwhile_is_kept(self) -> None:
+        guest = self.hold("e")
+        self.c.command(None, "vm", "stop", "e")
+        os.kill(guest.pid, signal.SIGKILL)
+        self.await_state("e", "succeeded", "stopped")
+        self.assertEqual(self.c.vm(None, "e")["want"], "stopped")
+        self.assertEqual(self.disks("e"), {"e.root": "v2", "e.root-v1": None})
+
     def test_a_cancelled_or_failed_job_leaves_the_old_disk_running(self) -> None:
         guest = self.hold("c")
         self.c.command(None, "job", "cancel", self.job("c")["id"])

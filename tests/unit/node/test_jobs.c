@@ -123,6 +123,22 @@ static void active_jobs_are_limited(void **state)
 	assert_true(decide());
 }
 
+static void downloads_do_not_delay_a_stack(void **)
+{
+	const struct command_job_create stop = {.id = "stop", .kind = "stack-stop", .object = "shop"};
+	struct store_job job;
+
+	for (unsigned i = 1; i <= 2 * JOBS_PER_NODE; i++)
+		assert_int_equal(create(i), 0);
+	while (decide())
+		continue;
+	assert_int_equal(apply(&command_job_create_type, &stop), 0);
+	assert_true(decide());
+	assert_true(store_job(store, "stop", &job));
+	assert_int_equal(job.state, JOB_RUNNING);
+	assert_false(decide());
+}
+
 static void history_never_displaces_active_jobs(void **state)
 {
 	struct store_job job;
@@ -143,6 +159,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(retries_then_fails_then_expires, setup, teardown),
 		cmocka_unit_test_setup_teardown(clock_set_back, setup, teardown),
 		cmocka_unit_test_setup_teardown(active_jobs_are_limited, setup, teardown),
+		cmocka_unit_test_setup_teardown(downloads_do_not_delay_a_stack, setup, teardown),
 		cmocka_unit_test_setup_teardown(history_never_displaces_active_jobs, setup, teardown),
 	};
 
