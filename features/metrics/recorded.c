@@ -110,10 +110,10 @@ const struct result failover_list_result = {"FailoverList", failover_list_keys};
 static void pack_failover(const struct failover *f, struct pack *p)
 {
 	struct failover_row row = {f, time_between(f->lease_us, f->wall),
-				   .phases = {{"lease-expiry", f->lease_us},
-					      {"takeover", f->takeover_us},
-					      {"start", f->start_us},
-					      {"boot", f->boot_us}}};
+				   .phases = {{"lease-expiry", .duration = f->lease_us},
+					      {"takeover", .duration = f->takeover_us},
+					      {"start", .duration = f->start_us},
+					      {"boot", .duration = f->boot_us}}};
 
 	for (uint64_t start_ms = 0; row.n < ARRAY_LEN(row.phases); row.n++) {
 		struct phase_row *next = &row.phases[row.n];
