@@ -59,7 +59,8 @@ static json_t *describe_presets(void)
 	json_t *fields = json_object();
 
 	PRESET_WINDOWS_FIELDS(SET_FIELD)
-	return json_pack("{ss s{ss ss si so}}", "memory", PRESET_MEMORY, "windows", "vcpus", PRESET_WINDOWS_VCPUS,
+	return json_pack("{ss si s{ss} s{ss ss si so}}", "memory", PRESET_MEMORY, "disk_gib", PRESET_DISK_GIB,
+			 "installer", "memory", PRESET_INSTALLER_MEMORY, "windows", "vcpus", PRESET_WINDOWS_VCPUS,
 			 "memory", PRESET_WINDOWS_MEMORY, "disk_gib", PRESET_WINDOWS_DISK_GIB, "fields", fields);
 }
 

@@ -41,6 +41,10 @@ class Buttons(test_ui.UiCase):
     slow = True
     nodes = 1
 
+    @classmethod
+    def create_cluster(cls):
+        return stand_ins.Cluster(1, name=cls.__name__)
+
     def test_a_dialog_offers_the_remedy_instead_of_a_command(self):
         b = self.b
         self.c.apply(1, self.c.vm_yaml("web", run=False) + "volume-slots: 1\n")
@@ -57,6 +61,59 @@ class Buttons(test_ui.UiCase):
         b.shows("The isolation ends", "dialog")
         b.submit("Reconnect")
         self.until(lambda: not self.c.vm(1, "web").get("isolated"), "web is reconnected")
+
+    def test_proceed_anyway_gives_the_consent(self):
+        b, c = self.b, self.c
+        c.apply(1, stand_ins.text_of(stand_ins.vm("lonely")))
+        self.until(lambda: c.vm(1, "lonely")["state"] == "running", "lonely runs")
+        self.log_in()
+        b.go("nodes/n1")
+        b.click("Drain", "main button")
+        b.shows("lonely", "dialog .note.warn")
+        b.click("Drain", "dialog button")
+        b.shows("no other node can run lonely", "dialog .note.bad")
+        self.assertNotIn("--force", b.text("dialog"))
+        self.assertEqual(c.status()["nodes"][0]["state"], "up")
+        self.addCleanup(c.command, 1, "node", "undrain", "n1")
+        b.submit("Proceed anyway")
+        self.until(lambda: c.status()["nodes"][0]["state"] == "draining", "n1 is draining")
+
+    def test_a_consent_lasts_from_the_preview_to_the_change_but_not_through_an_edit(self):
+        b, c, consent = self.b, self.c, "Set the old disks aside"
+
+        def text(description):
+            return stand_ins.text_of(stand_ins.vm("again", run=False, cdrom=["none"], description=description))
+
+        def volume_ids():
+            return {volume["name"]: volume["id"] for volume in c.status()["volumes"]}
+
+        def assert_refused():
+            b.wait(lambda: b.find(".editor button.primary:enabled", "Preview changes") and b.find("button", consent),
+                   "the consent is asked for")
+            self.assertFalse(b.find(".review"))
+
+        c.apply(1, text("old"))
+        old = volume_ids()["again.root"]
+        c.command(1, "vm", "rm", "again")
+        self.until(lambda: not [vm for vm in c.status()["vms"] if vm["name"] == "again"], "again is deleted")
+        self.log_in()
+        b.go("apply")
+        b.fill("yaml", text("first"))
+        b.click("Preview changes")
+        assert_refused()
+        b.fill("yaml", text("edited before the consent"))
+        b.click(consent)
+        assert_refused()
+        b.click(consent)
+        b.shows("Create VM again", ".review")
+        b.fill("yaml", text("edited after the consent"))
+        b.click("Preview changes")
+        assert_refused()
+        b.click(consent)
+        b.click("Apply", ".editor button")
+        self.until(lambda: c.vm(1, "again")["description"] == "edited after the consent", "again exists")
+        self.assertNotEqual(volume_ids()["again.root"], old)
+        self.assertIn(old, volume_ids().values())
 
 
 if __name__ == "__main__":

@@ -116,6 +116,11 @@ export async function withConsent<T>(error: ApiError, requests: () => Promise<T>
   }
 }
 
+/** Identifies the change that a consent is for, so it lapses if the user edits a value. A dry run and its change count as one. */
+function identityOf(method: string, url: string, { json, yaml }: Options): string {
+  return JSON.stringify([method, url.replace(/\?dry_run=true$/, ''), { ...json, dry_run: undefined, preconditions: undefined }, yaml]);
+}
+
 /** Adds `consent` to a request: to the body of a method's call, and to the query where the body is a document. */
 function addConsent(method: string, url: string, options: Options, consent: Doc): [string, Options] {
   if (Object.keys(consent).length === 0) return [url, options];
@@ -149,8 +154,7 @@ export async function send(method: string, url: string, options: Options = {}): 
   let deadline = options.isUnrepeatable ? 0 : Date.now() + ELECTION_MS, pause = RETRY_MS;
   const key = crypto.getRandomValues(new Uint32Array(4)).join('-');
   const headers = { ...options.headers, ...method !== 'GET' && !options.isUnrepeatable && { 'Idempotency-Key': key } };
-  // A consent is for exactly the request that was refused, so it lapses if the user has changed a value since.
-  const identity = JSON.stringify([method, url, options.json, options.yaml]);
+  const identity = identityOf(method, url, options);
   const request = consented?.key === identity ? consented : { key: identity, consent: {} };
   for (;;) {
     try {

@@ -5,7 +5,8 @@ import { ApiError, call, messageOf, path, send } from './api';
 import { toast } from './dialog';
 import { fromDraft, isEqual, KEPT, singletonName, toDraft, toYaml, valueAt } from './document';
 import { Child, h, redraw, VNode } from './dom';
-import { errorText, Fault, locate } from './fault';
+import { failureView, hasControl, Repeat, Send } from './failure';
+import { Fault, locate } from './fault';
 import { words } from './format';
 import { formView, labelled, Slot, VM_MAIN_FIELDS } from './form';
 import { merge } from './merge';
@@ -13,38 +14,38 @@ import { checkIdentity } from './namesake';
 import { effectsView, unseenWarnings } from './outcome';
 import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
-import { invalidate, obstacle } from './state';
+import { invalidate, obstacle, presetDiskSize, state } from './state';
 import { Change, Changes, Doc, Kind, Plan, Resource } from './types';
 import { badge, button, changeButton, empty, note, segmented } from './widgets';
 
 const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start' };
 
+function presetVm(): Doc {
+  return { memory: state.presets.memory, disks: [{ name: 'root', size: presetDiskSize() }] };
+}
+
 /** Optional refinements. A kind without them gets all its fields, in the schema's order. */
-const LAYOUTS: Record<string, { main(): string[]; initial: Doc; refersTo?: Record<string, string> }> = {
+const LAYOUTS: Record<string, { main(): string[]; initial?(): Doc; refersTo?: Record<string, string> }> = {
   vm: {
     main: () => ['name', ...namesOf('project').length > 1 ? ['project'] : [], ...VM_MAIN_FIELDS],
-    initial: { memory: '1GiB', disks: [{ name: 'root', size: '10GiB' }] },
+    initial: presetVm,
   },
   'vm-set': {
     main: () => ['name', 'count', 'description', 'template'],
-    initial: { template: { memory: '1GiB', disks: [{ name: 'root', size: '10GiB' }] } },
+    initial: () => ({ template: presetVm() }),
   },
   network: {
     main: () => ['name', 'description', 'managed', 'subnet', 'uplink', 'bridge', 'vlan'],
-    initial: {},
   },
   'backup-target': {
     main: () => ['name', 'type', 'path', 'url', 'prefix', 'region', 'account', 'secret', 'key'],
-    initial: {},
   },
   'backup-policy': {
     main: () => ['name', 'target', 'schedule', 'interval', 'window', 'vms', 'match-labels', 'keep', 'drill'],
-    initial: {},
     refersTo: { vms: 'vm' },
   },
   'recovery-plan': {
     main: () => ['name', 'target', 'peer', 'description', 'vms', 'networks'],
-    initial: {},
   },
 };
 
@@ -101,6 +102,12 @@ export class Review {
   private error?: unknown;
   private isBusy = false;
   private reviewed = '';
+  /** Sends the change with the consents that the user has given for its preview. */
+  private send: Send = requests => requests();
+  private readonly repeat: Repeat = send => {
+    this.send = send;
+    return this.run(true);
+  };
 
   constructor(private readonly target: {
     /** Identifies what would be sent. */
@@ -118,13 +125,14 @@ export class Review {
     this.isBusy = true;
     this.error = this.fault = undefined;
     try {
-      const { changes, ...plan } = await this.target.submit(isDryRun);
+      const { changes, ...plan } = await this.send(() => this.target.submit(isDryRun));
       const warnings = isDryRun ? [] : unseenWarnings(plan, this.plan);
       if (warnings.length > 0) toast(warnings.join(' '), true);
       this.plan = plan;
       this.changes = isDryRun ? changes : undefined;
       this.reviewed = content;
       if (!isDryRun) {
+        this.send = requests => requests();
         invalidate();
         this.target.done(changes);
       }
@@ -136,7 +144,7 @@ export class Review {
 
   fail(error: unknown): void {
     this.error = error;
-    this.fault = error && !this.target.recover?.(error) ? this.target.locate?.(error) : undefined;
+    this.fault = error && !this.target.recover?.(error) && !hasControl(error, this.repeat) ? this.target.locate?.(error) : undefined;
     this.changes = undefined;
   }
 
@@ -148,7 +156,7 @@ export class Review {
     return h('form.editor', { onsubmit: () => this.run(true), novalidate: true },
       inputs,
       !!this.error && !this.fault && h('div', { tabindex: -1, mount: element => revealError(element, this.error) },
-        this.target.recover?.(this.error) || note('bad', errorText(this.error))),
+        this.target.recover?.(this.error) || failureView(this.error, this.repeat)),
       changes && h('section.review', { tabindex: -1, 'aria-label': 'Preview', mount: reveal }, changes.map(changeView),
         effectsView(this.plan)),
       h('div.actions.footer', {},
@@ -180,7 +188,7 @@ export class Editor {
 
   /** Without a name, creates an object. */
   constructor(private readonly kind: Kind, private readonly name?: string) {
-    this.base = { kind: kind.kind, name: singletonName(kind) ?? '', ...LAYOUTS[kind.kind]?.initial };
+    this.base = { kind: kind.kind, name: singletonName(kind) ?? '', ...LAYOUTS[kind.kind]?.initial?.() };
     this.draft = toDraft(this.base) as Doc;
     if (name) this.load(false).catch(error => this.loadError = messageOf(error)).finally(redraw);
   }

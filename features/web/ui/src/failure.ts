@@ -12,15 +12,23 @@ export function whenRemedy(view: (remedy: Remedy) => Child): void {
   remedyButton = view;
 }
 
-/** Runs an operation again. `send` wraps the call that makes its requests. */
-export type Repeat = (send: <T>(requests: () => Promise<T>) => Promise<T>) => unknown;
+/** Wraps the call that makes the requests of an operation. */
+export type Send = <T>(requests: () => Promise<T>) => Promise<T>;
+/** Runs an operation again. */
+export type Repeat = (send: Send) => unknown;
+
+/** The parameters that change what a request does, so that "Proceed anyway" would mislead. */
+const LABELS: Record<string, string> = {
+  leftover_disks: 'Set the old disks aside', no_start: 'Proceed without starting the VMs',
+  give_way: 'Shut down here, and take the other site’s version',
+};
 
 function controlFor(error: unknown, repeat?: Repeat): Child {
   if (!(error instanceof ApiError) || !error.remedy) return null;
   if (error.remedy.method) return remedyButton(error.remedy);
-  if (repeat && error.remedy.params.leftover_disks) return button('Set the old disks aside', () => repeat(requests => withConsent(error, requests)));
-  const isConsent = Object.values(error.remedy.params).every(value => value === true);
-  return repeat && isConsent && button('Proceed anyway', () => repeat(requests => withConsent(error, requests)), { class: 'danger' });
+  const [name = '', value] = Object.entries(error.remedy.params)[0] ?? [], isConsent = value === true;
+  const label = LABELS[name] ?? (isConsent && 'Proceed anyway');
+  return repeat && label && button(label, () => repeat(requests => withConsent(error, requests)), { class: isConsent && 'danger' });
 }
 
 export function hasControl(error: unknown, repeat?: Repeat): boolean {

@@ -32,7 +32,10 @@ function isRestricted(session: Login): boolean {
 }
 
 /** The fields with which a new VM begins. */
-interface Presets { memory: string; windows: { vcpus: string; memory: string; disk_gib: number; fields: Doc } }
+interface Presets {
+  memory: string; disk_gib: number; installer: { memory: string };
+  windows: { vcpus: string; memory: string; disk_gib: number; fields: Doc };
+}
 
 export const state = {
   /** Undefined until the server has responded, null without a session. */
@@ -77,6 +80,10 @@ export function isMember(): boolean {
 /** The user has no role but console, which reads the status of its VMs and nothing else. */
 export function hasOnlyConsoles(): boolean {
   return !!state.session?.consoles && !hasRole('viewer', true);
+}
+
+export function presetDiskSize(): string {
+  return `${state.presets.disk_gib}GiB`;
 }
 
 export function canRead({ roles }: Kind): boolean {

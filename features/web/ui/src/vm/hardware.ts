@@ -12,7 +12,7 @@ import { moveToPool, poolField } from '../pools';
 import { Fields } from '../prompt';
 import { images, networks } from '../query';
 import { pageOf } from '../route';
-import { state } from '../state';
+import { presetDiskSize, state } from '../state';
 import { Doc, Json, Schema, Status, Vm } from '../types';
 import { badge, card, empty, joined, link, note, soft } from '../widgets';
 import { DEVICES } from '../wizards/system';
@@ -119,7 +119,7 @@ function addDisk(subject: Subject, vm: Vm, status: Status): void {
   };
   amend(subject, {
     title: `Add a disk to ${vm.name}`, confirm: 'Add', required: ['name', 'size'],
-    initial: { name, size: '10GiB', replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
+    initial: { name, size: presetDiskSize(), replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
     fields: values => pick(subject.kind.schema.properties?.disks, {
       volume: (unused().length > 0 || !isNew(values)) && { enum: [NEW_VOLUME, ...unused()], default: NEW_VOLUME, description: 'an unused volume is attached with its data' },
       ...isNew(values) && { name: { description: 'unique in this VM' }, size: {}, replicas: {}, pool: poolField(), image: { description: 'the initial content; without one, the disk is blank' } },

@@ -2,7 +2,7 @@
 // A new VM that runs a container image.
 import { namesOf } from '../query';
 import { pageOf } from '../route';
-import { hasRole } from '../state';
+import { hasRole, presetDiskSize } from '../state';
 import { button } from '../widgets';
 import { Answers, optionsOf } from './fields';
 import { ENCRYPTED, settingQuestions, sizeQuestions, sizeText, Source, vmDocument, vmSummary } from './machine';
@@ -54,7 +54,7 @@ export function containerSource(typed: Answers): Source {
       yield 'Container';
       yield { name: 'mount', label: 'Data directory', example: '/var/lib/app', isOptional: true, help: 'It gets a disk that survives image updates.',
         about: /^container\.mounts(\.|$)/ };
-      if (answers.mount) yield { name: 'data', label: 'Data disk', type: 'size', initial: '10GiB', isHalf: true,
+      if (answers.mount) yield { name: 'data', label: 'Data disk', type: 'size', initial: presetDiskSize(), isHalf: true,
         about: /^disks\.\d+\.size$/ };
       if (answers.mount) yield ENCRYPTED;
       yield {

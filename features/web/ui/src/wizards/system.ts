@@ -31,10 +31,10 @@ function diskImage(answers: Answers): Image | undefined {
 
 function* machineQuestions(answers: Answers, chosen?: Chosen): Questions {
   const isWindows = answers.source === 'windows', needed = diskImage(answers)?.size ?? chosen?.size ?? 0;
-  const { memory, windows } = state.presets;
-  yield* isWindows ? sizeQuestions(windows.vcpus, windows.memory) : sizeQuestions('1', hasInstaller(answers) ? '2GiB' : memory);
+  const { memory, disk_gib, installer, windows } = state.presets;
+  yield* isWindows ? sizeQuestions(windows.vcpus, windows.memory) : sizeQuestions('1', hasInstaller(answers) ? installer.memory : memory);
   yield {
-    name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? windows.disk_gib : 10, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
+    name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? windows.disk_gib : disk_gib, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
     help: 'It can grow later, but not shrink.',
     about: /^disks\.\d+\.size$/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
   };
