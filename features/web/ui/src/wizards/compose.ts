@@ -20,7 +20,7 @@ function isChecked(): boolean {
   return (state.status?.level ?? 0) >= STACK_JOBS_LEVEL;
 }
 
-export function composeSource(): Source {
+export function composeSource(isUpdate = false): Source {
   let stack: Stack = { name: '', documents: [], left_out: [], exists: false }, unmount = false;
   const update = (): Doc => ({ documents: stack.documents, restart_stacks: true, start_stacks: true });
   const vms = (): string[] => stack.documents.filter(({ kind }) => kind === 'vm').map(({ name }) => String(name));
@@ -36,11 +36,12 @@ export function composeSource(): Source {
         name: 'published', label: 'Address for published ports', example: '192.168.1.80', isOptional: true, isHalf: true,
         about: /^address$/, help: 'An unused address outside the DHCP range.',
       };
-      yield* projectQuestion('operator');
+      if (!isUpdate) yield* projectQuestion('operator');
       yield { name: 'variables', label: 'Variables', type: 'lines', example: 'TAG=1.27', isOptional: true, isExact: true, help: 'As in .env.' };
     },
     async plan({ compose, variables, published, project, stack: name }) {
       stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published } });
+      if (isUpdate && isChecked() && !stack.exists) throw new Error(`There is no stack named ${stack.name}.`);
       if (!stack.exists) stack.documents = stack.documents.map(document => ({ ...document, project }));
       if (!isChecked()) return dryRun(stack);
       // The review lists a volume that is no longer mounted, and confirming it is the consent.
@@ -51,7 +52,8 @@ export function composeSource(): Source {
     review: ({ project, published }) => ({
       summary: [['Stack', stack.name], ['Project', stack.exists ? undefined : project], ['Containers', vms().join(', ')], ['Address', published]],
       definition: { documents: stack.documents.map(document => document.kind === 'secret' ? { ...document, value: '(kept)' } : document) },
-      before: ['Pull the images on a node'], warnings: stack.left_out,
+      before: ['Pull the images on a node'],
+      warnings: [...stack.exists && !isUpdate ? [`The stack ${stack.name} exists, and this file replaces its definition.`] : [], ...stack.left_out],
     }),
     async run(_answers, work) {
       const [name = ''] = vms();
@@ -65,7 +67,7 @@ export function composeSource(): Source {
 }
 
 export function updateStack(): Wizard {
-  const source = composeSource();
+  const source = composeSource(true);
   return {
     ...source, title: 'Update stack', confirm: 'Update stack',
     *questions(answers) {
