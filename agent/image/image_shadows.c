@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Deletes the shadows from which new volumes take an image (B19). They expire, because they take space from volumes and
- * are not scrubbed. */
+ * are not scrubbed. A shadow is plain, so an encrypted node keeps it only as long as a plain volume of its image, and
+ * then overwrites it. */
 #include "agent/image/images_internal.h"
 
+#include "base/storage/data_file.h"
+
 #include <dirent.h>
+#include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +30,16 @@ static bool lists(const struct buf *digests, const char *name)
 	return digests->len > 0 && memmem(digests->data, digests->len, name, strcspn(name, "."));
 }
 
+static void remove_shadow(const char *directory, const char *name)
+{
+	char path[PATH_BYTES_MAX + NAME_MAX + 1];
+
+	(void)snprintf(path, sizeof path, "%s/%s", directory, name);
+	if (data_files_are_enabled() && data_file_retire(path) < 0)
+		log_warning("cannot overwrite %s, ignoring: %s", path, strerror(errno));
+	(void)unlink(path);
+}
+
 static void sweep_run(struct image_job *j)
 {
 	const struct sweep *s = CONTAINER_OF(j, struct sweep, job);
@@ -43,10 +58,11 @@ static void sweep_run(struct image_job *j)
 		struct stat st;
 
 		if (fstatat(dirfd(directory), name, &st, 0) == 0 && S_ISREG(st.st_mode) &&
-		    (!lists(&s->kept, name) || llabs(now - st.st_mtime) > age_max))
-			(void)unlinkat(dirfd(directory), name, 0);
+		    !data_file_is_retired(name) && (!lists(&s->kept, name) || llabs(now - st.st_mtime) > age_max))
+			remove_shadow(path, name);
 	}
 	(void)closedir(directory);
+	(void)data_files_sweep(path, &j->im->closing);
 }
 
 static void sweep_done(struct image_job *j)
@@ -72,6 +88,19 @@ static uint64_t count_bad_blocks(const struct images *im)
 	return blocks;
 }
 
+static bool may_keep(const struct images *im, const char *digest)
+{
+	size_t n;
+	const struct store_volume *v = node_volumes(im->config.node, &n);
+
+	if (!data_files_are_enabled())
+		return true;
+	for (size_t i = 0; i < n; i++)
+		if (!v[i].encrypted && strcmp(v[i].digest, digest) == 0)
+			return true;
+	return false;
+}
+
 static void begin_sweep(struct images *im, const struct store_file *kept, size_t n_kept)
 {
 	struct sweep *s = xcalloc(1, sizeof *s);
@@ -80,7 +109,8 @@ static void begin_sweep(struct images *im, const struct store_file *kept, size_t
 
 	s->job = (struct image_job){.run = sweep_run, .done = sweep_done};
 	for (size_t i = 0; i < n_kept; i++)
-		buf_append(&s->kept, kept[i].digest, strlen(kept[i].digest) + 1);
+		if (may_keep(im, kept[i].digest))
+			buf_append(&s->kept, kept[i].digest, strlen(kept[i].digest) + 1);
 	for (size_t i = 0; i < n; i++)
 		if (v[i].filling)
 			buf_append(&s->filling, v[i].digest, strlen(v[i].digest) + 1);
@@ -94,7 +124,8 @@ void image_shadows_step(struct images *im, const struct store_file *used, size_t
 	bool is_suspect = next.bad_blocks != im->sweep.bad_blocks;
 
 	for (size_t i = 0; i < n; i++)
-		next.used = crc32c(next.used, used[i].digest, strlen(used[i].digest));
+		if (may_keep(im, used[i].digest))
+			next.used = crc32c(next.used, used[i].digest, strlen(used[i].digest));
 	if (!is_suspect && next.used == im->sweep.used && clock_boottime() < im->sweep.due)
 		return;
 	im->sweep = next;

@@ -34,7 +34,7 @@ static bool is_plain(int directory, const char *name)
  * being written for QEMU is left out. */
 static uint32_t count_plain(const char *dir, const char *subdirectory, struct buf *ret_digests)
 {
-	char path[PATH_BYTES_MAX + 16];
+	char path[PATH_BYTES_MAX + 32];
 	uint32_t n = 0;
 	DIR *stream;
 
@@ -135,6 +135,7 @@ void readable_find(const char *dir, struct readable *ret, struct buf *ret_digest
 	*ret = (struct readable){.is_known = true,
 				 .images = count_plain(dir, "images", ret_digests),
 				 .audit_files = count_plain(dir, "audit", nullptr),
+				 .layers = count_plain(dir, "images/build-cache/layers", nullptr),
 				 .reach = overwrite_reach_of(access(volumes, F_OK) == 0 ? volumes : dir)};
 	if (file_read("/proc/swaps", 1 << 16, &table, nullptr) == 0) {
 		buf_append(&table, "", 1);

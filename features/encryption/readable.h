@@ -12,6 +12,7 @@ struct readable {
 	bool is_known;
 	uint32_t images;      /* files of images and uploads that await encryption, or being overwritten */
 	uint32_t audit_files; /* likewise */
+	uint32_t layers;      /* of container images, in the cache of pulls */
 	char swap[128];       /* the first swap area that is not encrypted, or "" */
 	uint32_t reach;       /* enum overwrite_reach of the default pool */
 };

@@ -31,7 +31,7 @@ static const struct message_type retained_type = {3, "retained_provider", sizeof
 
 #define T struct readable
 static const struct message_field readable_fields[] = {F(BOOL, is_known), F(U32, images), F(U32, audit_files),
-						       F(STR, swap), F(U32, reach)};
+						       F(STR, swap),      F(U32, reach),  F(U32, layers)};
 static const struct message_type readable_type = {4, "readable", sizeof(T), ARRAY_LEN(readable_fields),
 						  readable_fields};
 #undef T

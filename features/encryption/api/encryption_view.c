@@ -87,6 +87,17 @@ static void find_plain_images(struct api *api, struct buf *ret)
 	free(images);
 }
 
+/* Likewise, of the VMs with an uploaded kernel or initrd. */
+static void find_plain_boot_files(struct api *api, struct buf *ret)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (vms[i].kernel_digest[0] || vms[i].initrd_digest[0])
+			buf_append(ret, vms[i].spec.name, NAME_BYTES_MAX);
+}
+
 /* ---- status ---- */
 
 static void put_provider_state(const void *row, struct result_out *out)
@@ -110,6 +121,7 @@ static const struct result provider_result = {"EncryptionProvider", provider_key
 static const struct result_key readable_keys[] = {
 	{"images", RESULT_INTEGER, FROM(images), .help = "files of images and uploads that are still to be encrypted"},
 	{"audit_files", RESULT_INTEGER, FROM(audit_files), .help = "likewise, of the audit trail"},
+	{"layers", RESULT_INTEGER, FROM(layers), .help = "cached layers of container images, which stay plain"},
 	{"swap", RESULT_STRING | OR_NULL, FROM(swap), .help = "a swap area that is not encrypted"},
 	{0},
 };
@@ -226,6 +238,11 @@ static void put_images(const void *row, struct result_out *out)
 	put_names(row, find_plain_images, out);
 }
 
+static void put_boot_files(const void *row, struct result_out *out)
+{
+	put_names(row, find_plain_boot_files, out);
+}
+
 #define S struct status_row
 static const struct result_key status_keys[] = {
 	{"state", RESULT_STRING, FROM(state), .values = "off|enabling|active"},
@@ -238,6 +255,8 @@ static const struct result_key status_keys[] = {
 	{"unencrypted_snapshots", RESULT_STRING | AS_LIST, .put = put_snapshots, .help = "their VMs"},
 	{"unencrypted_images", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_images,
 	 .help = "those in CD-ROM drives; all until encryption is active and an upgrade is complete"},
+	{"unencrypted_boot_files", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_boot_files,
+	 .help = "the VMs and containers whose kernel or initrd the nodes store"},
 	{"nodes", RESULT_OBJECT | AS_LIST, .put = put_nodes, .of = &node_result},
 	{0},
 };

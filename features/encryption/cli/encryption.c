@@ -88,6 +88,9 @@ static void print_readable(const struct msgpack_object *node)
 	if (images || audit)
 		(void)printf("%s is still encrypting its files (images: %llu, audit trail: %llu).\n", name, images,
 			     audit);
+	if (number_of(plain, "layers"))
+		(void)printf("%s has readable layers of container images in its cache: %llu.\n", name,
+			     (unsigned long long)number_of(plain, "layers"));
 	if (text_of(plain, "swap", swap, sizeof swap)[0])
 		(void)printf(
 			"%s: the swap area %s is not encrypted. It can hold the memory of guests that started before "
@@ -161,6 +164,8 @@ static void print_status(const struct msgpack_object *status)
 		    unpack_key(status, "unencrypted_snapshots"));
 	print_names("\nImages that are readable on a stolen node, such as those in CD-ROM drives: ",
 		    unpack_key(status, "unencrypted_images"));
+	print_names("\nVMs and containers whose kernel and initrd are readable on a stolen node: ",
+		    unpack_key(status, "unencrypted_boot_files"));
 }
 
 int command_encryption_status(const struct args *args, struct err *e)

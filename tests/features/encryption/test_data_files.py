@@ -8,13 +8,16 @@ import json
 import lzma
 import os
 import pathlib
+import subprocess
 from typing import Any
 
 import harness
 import appliances
 import encrypted
 import key_servers
+import reflinks
 import stand_in
+import storage_key
 import test_backups
 import test_uploads
 import volume_content
@@ -216,6 +219,9 @@ class Earlier(Case):
     def test_its_plaintext_is_overwritten(self) -> None:
         c, large = self.c, (content_of("volume") * 640)
         self.add_image("old", disk_of("image"))
+        layers = pathlib.Path(c.node(1).dir, "images/build-cache/layers")
+        layers.mkdir(parents=True)
+        (layers / "pulled").write_bytes(b"a layer")
         self.await_copies("old")
         c.command(1, "volume", "create", "data", "size=40MiB")
         with exported(c, "data") as uri:
@@ -230,11 +236,45 @@ class Earlier(Case):
         self.assertTrue(c.kedge(1, "audit", "ls", "--object", "volume/data")["entries"])
         self.assert_image("old", disk_of("image"))
         self.assertEqual(encrypted.status(c)["unencrypted_volumes"], ["data"])
+        self.assertIn("n1 has readable layers", c.command(1, "encryption", "status").stdout)
 
         self.assertIn("being overwritten", c.command(1, "volume", "encrypt", "data").stdout)
         c.wait_for(lambda: not encrypted.status(c)["unencrypted_volumes"], 60, "the plain volume is erased")
         self.assertEqual(on_devices(c, "volume") + on_devices(c, "image"), [])
         self.assert_volume("data", large)
+
+
+class SharedBlocks(Case):
+    """On XFS, the plain volumes of an image share their blocks with each other and with the image's shadow (B19)."""
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = reflinks.cluster(cls.__name__, ["xfs"])
+
+    def is_on_device(self, name: str) -> bool:
+        directory = self.c.node(1).dir
+        subprocess.run(["sync", "-f", directory + "/volumes"], check=True)
+        with open(directory + ".img", "rb") as device:
+            return any(volume_content.marker_of(name) in data for data in storage_key.data_extents(device.fileno()))
+
+    def test_they_are_overwritten_with_their_last_volume(self) -> None:
+        c, content = self.c, disk_of("shared")
+        volumes = ["from-first-on-n1", "second"]
+        self.add_image("first", content)
+        self.assert_image("first", content, "n1")
+        c.command(1, "volume", "create", "second", "size=4MiB", "image=first", "replicas=1", "--wait")
+        shadows = pathlib.Path(c.node(1).dir, "volumes/images")
+        self.assertTrue(list(shadows.iterdir()))
+        self.enterContext(encrypted.enable(c, new_volumes=None))
+        c.wait_for(lambda: c.command(1, "volume", "encrypt", "second", "--dry-run"), 60, "the node is back")
+        for i, volume in enumerate(volumes, 1):
+            self.assertTrue(self.is_on_device("shared"))
+            c.command(1, "volume", "encrypt", volume)
+            c.wait_for(lambda i=i: encrypted.status(c)["unencrypted_volumes"] == volumes[i:], 60, "it is erased")
+            for each in volumes:
+                self.assert_volume(each, content)
+        c.wait_for(lambda: not list(shadows.iterdir()), 30, "the shadow is removed")
+        self.assertFalse(self.is_on_device("shared"))
 
 
 class Guests(Case):

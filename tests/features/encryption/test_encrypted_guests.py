@@ -222,6 +222,7 @@ class StolenNode(Case):
         tang.stop()
         till = Guest(c, "till", "replicas: 3, image: base, encrypted: true")
         till.type()
+        self.assertCountEqual(encrypted.status(c)["unencrypted_boot_files"], ["old", "till"])
         early = till.told()
         run(c, "snapshot", "create", "till", "early")
         run(c, "backup", "run", "till", "--target", "nas")
@@ -234,7 +235,6 @@ class StolenNode(Case):
             key = pathlib.Path(storage_key.private_dir(node.dir), "key").read_bytes()
             found = search(node, {**needles, "storage key": key})
             self.assertEqual(found.pop("plain disk"), ["volumes/%s/data" % disks.volume(c, None, old.volume)["id"]])
-            self.assertEqual([path for path in found.pop("image", []) if not path.startswith("images/")], [])
             self.assertEqual(found, {}, node.name)
         self.assert_protected(c, c.vm(None, "till")["uuid"])
 

@@ -380,7 +380,8 @@ export type EncryptionProvider = {
 export type EncryptionState = {
   state: 'off' | 'enabling' | 'active'; require: EncryptionGroup[]; recovery_key_id: string;
   recovery_public_key: string; new_volumes: 'encrypted' | 'plain'; unencrypted_volumes: string[];
-  unencrypted_snapshots: string[]; unencrypted_images?: string[]; nodes: EncryptionNode[]; outdated?: boolean;
+  unencrypted_snapshots: string[]; unencrypted_images?: string[]; unencrypted_boot_files?: string[];
+  nodes: EncryptionNode[]; outdated?: boolean;
 };
 
 export type Event = {
@@ -1335,7 +1336,7 @@ export type Uncovered = {
 };
 
 export type UnencryptedFiles = {
-  images: number; audit_files: number; swap: string | null;
+  images: number; audit_files: number; layers: number; swap: string | null;
 };
 
 export type UnusedFiles = {

@@ -38,7 +38,8 @@ function readable({ state, unencrypted }: EncryptionNode): Child {
   return [
     files > 0 && h('div', {}, `Files still being encrypted: ${files}`),
     unencrypted.swap && h('div', {}, badge('warn', `swap ${unencrypted.swap}`)),
-    !files && !unencrypted.swap && 'None',
+    unencrypted.layers > 0 && h('div', {}, `Cached container layers: ${unencrypted.layers}`),
+    !files && !unencrypted.swap && !unencrypted.layers && 'None',
   ];
 }
 
@@ -71,6 +72,7 @@ function content(status: EncryptionState): Child {
       ['Unencrypted volumes', status.unencrypted_volumes.join(', ') || 'None'],
       ['VMs with unencrypted snapshots', status.unencrypted_snapshots.join(', ') || 'None'],
       ['Unencrypted images (in CD-ROM drives)', status.unencrypted_images && (status.unencrypted_images.join(', ') || 'None')],
+      ['VMs with an unencrypted kernel', status.unencrypted_boot_files && (status.unencrypted_boot_files.join(', ') || 'None')],
     ])),
     h('section.card', {}, nodeTable(status.nodes)),
   ];
