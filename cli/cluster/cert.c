@@ -165,6 +165,10 @@ int command_cert_issue(const struct args *args, struct err *e)
 		rc = read_ca(args, &i, e);
 	if (rc == 0)
 		rc = ask_cluster(args, &i, e);
+	if (rc == 0 && args->project && !i.has_quorum) /* only a listed certificate ends with its project */
+		rc = err_set(e, PROTO_E_NO_LEADER,
+			     "the cluster has no quorum, which a certificate for a project needs: try again once "
+			     "kedge status shows one");
 	if (rc == 0)
 		rc = make(args, &i, e);
 	if (rc == 0)

@@ -196,6 +196,16 @@ class DamagedFiles(Case):
             c.wait_formed()
             c.wait_for(lambda i=i: certs.path(c, i, "trust").read_bytes() == good, 60, "the file is replaced")
 
+    def test_a_certificate_for_a_project_needs_a_quorum(self):
+        """It would not be listed, and so outlive its project."""
+        c, issue = self.c, ("cert", "issue", "otto", "--output", "-")
+        c.kill_node(2)
+        self.addCleanup(c.wait_formed)
+        self.addCleanup(c.start, 2)
+        c.wait_for(lambda: not c.status(1)["quorum"], 60, "the quorum is lost")
+        self.assertIn("no quorum", c.refusal(1, *issue, "--project", "shop").stderr)
+        self.assertIn("not listed", c.command(1, *issue).stderr)
+
     def test_a_member_with_another_key_is_told(self):
         c = self.c
         self.pinned_trust(c)
