@@ -149,7 +149,8 @@ int last_admin_check(struct api *api, const struct msgpack_object *params, struc
 			      "%s '%s' is the last admin, so only root on a node and certificates could administer the "
 			      "cluster: add another admin first",
 			      census.loser.kind, census.loser.name);
-		return err_needs_consent(e, e->code, "remove_last_admin", ", or use --remove-last-admin");
+		return err_needs_consent(e, e->code, "remove_last_admin",
+					 ", or use the kedge command with --remove-last-admin");
 	}
 	if (census.keeper.kind[0] && store_resource(api->store, census.keeper.kind, census.keeper.name, &row))
 		change_add(c, &command_resource_expect_type,
