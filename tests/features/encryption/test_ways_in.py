@@ -63,7 +63,7 @@ ROWS = {
                   features/backup/rebuild/guards.c features/backup/rebuild/merge.c""",
 }
 EXEMPT = {
-    "It is a result or a help text": "agent/api/requests/disk_stream.c features/hosts/main.c cli/commands.c",
+    "It is a help text": "cli/commands.c",
     "It takes over existing replicas": "features/disks/api/import.c features/undelete/api/undelete.c",
     "A standby follows its original, so that it can fail back": """features/second_site/api/sites.c
         features/second_site/disks.c features/second_site/translate.c""",
