@@ -50,7 +50,7 @@ class Mounts(stacks.Stacks):
         os.write(ours, b"yes\n")
         subprocess.run([harness.BUILD + "/kedge", "import", str(self.directory), "--dir", self.c.node(1).dir],
                        stdin=theirs, stdout=subprocess.DEVNULL, stderr=theirs, timeout=600, check=True)
-        self.assertIn(b"Restart order-app now?", os.read(ours, 65536))
+        self.assertIn(b"wait for a restart of order-app:", os.read(ours, 65536))
         self.assertEqual(self.shell("cat /etc/app.conf"), "asked")
 
     def test_conflicts_updates_and_a_rollback(self):

@@ -8,6 +8,7 @@ import socket
 import harness
 import rpc
 import stand_ins
+import web
 from stand_ins import effects, text_of, vm
 
 SERVICES = {"db": [], "app": ["shop-db"], "web": ["shop-app"]}
@@ -110,6 +111,60 @@ class Operations(harness.ClusterCase):
         inner = [j for j in self.c.kedge(None, "job", "ls")["jobs"] if j["kind"] == "backup-rollback"]
         self.assertEqual(sorted(j["object"] for j in inner), sorted(ORDER))
         self.assertEqual({j["actor"] for j in inner}, {self.job(job)["actor"]})
+
+
+class Member(harness.ClusterCase):
+    """The user has roles only in projects, and uses the REST API."""
+
+    slow = True
+    nodes = 1
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = stand_ins.Cluster(cls.nodes, name=cls.__name__)
+
+    def client(self, project: str, role: str) -> web.Client:
+        path = f"{self.c.root}/{project}-{role}"
+        self.c.command(1, "cert", "issue", f"{project}-{role}", "--output", path, "--role", role, "--project", project)
+        client = web.Client(self.c.node(1), certificate=path)
+        self.c.wait_for(client.is_up, 60, "HTTP is on")
+        return client
+
+    def finish(self, client: web.Client, action: str, **params: object) -> None:
+        def has_ended(name: str) -> bool:
+            return client.ok("GET", "/v1/jobs/" + name)["job"]["state"] not in ("pending", "running")
+
+        result = client.ok("POST", "/v1/stacks/shop/" + action, params)
+        for name in [job["id"] for job in result.get("jobs", [result])]:
+            self.c.wait_for(lambda name=name: has_ended(name), 120, action + " ends")
+            self.assertIsNone(client.ok("GET", "/v1/jobs/" + name)["job"]["error"])
+
+    def test_a_job_has_the_rights_of_its_user(self) -> None:
+        def state() -> str:
+            return str(admin.ok("GET", "/v1/stacks")["stacks"][0]["state"])
+
+        neighbour = vm("theirs", project="blue", labels={"compose-stack": "shop"}, disks=[
+            stand_ins.disk("root", replicas=1, labels={"compose-stack": "shop"})])
+        secret = {"kind": "secret", "name": "key", "project": "red", "value": "x", "labels": {"compose-stack": "shop"}}
+        ours = [{**doc, "project": "red", "disks": [{**doc["disks"][0], "replicas": 1}]} for doc in documents()]
+        self.c.apply(1, text_of({"kind": "project", "name": "red"}, {"kind": "project", "name": "blue"}))
+        self.c.apply(1, text_of(neighbour, secret, *ours), True, "--wait")
+        self.c.command(1, "ui")
+        admin, operator, viewer = (self.client("red", role) for role in ("admin", "operator", "viewer"))
+        for action, params in ("stop", {}), ("remove", {}), ("rollback", {"at": "good"}):
+            self.assertEqual(viewer.request("POST", "/v1/stacks/shop/" + action, params).status, 403)
+        self.assertEqual(operator.request("POST", "/v1/stacks/shop/remove", {"volumes": True}).status, 403)
+
+        self.finish(operator, "backup", snapshot="good", target="builtin")
+        self.finish(operator, "stop")
+        self.assertEqual(state(), "stopped")
+        self.assertEqual(operator.ok("POST", "/v1/stacks/shop/start", {})["vms"], ORDER)
+        self.finish(operator, "rollback", at="good")
+        self.c.wait_for(lambda: state() == "healthy", 90, "it runs again")
+        self.finish(admin, "remove", volumes=True)
+        self.c.wait_for(lambda: [v["name"] for v in self.c.kedge(1, "volume", "ls")["volumes"]] == ["theirs.root"], 60,
+                        "only the other project's volume is left")
+        self.assertEqual(self.c.vm(1, "theirs")["state"], "running")
 
 
 if __name__ == "__main__":
