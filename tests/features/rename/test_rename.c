@@ -76,6 +76,7 @@ static size_t walk(const struct kind *k, const char *prefix, struct buf *unknown
 		" volume.name vm-set.template.disks.name vm-set.template.placement.affinity.group"
 		" vm-set.template.placement.anti-affinity.group load-balancer.check.host"
 		" backup-policy.include ova-import.name ova-import.vm-project recovery-plan.sets"
+		" role-grant.vm"           /* it is bound to the VM's UUID */
 		" recovery-plan.volumes "; /* see references_check_volume() */
 	size_t n = 0;
 

@@ -202,7 +202,8 @@ static void explain(void **)
 	explained("", "volume ");
 	explained("vm", "vm.memory");
 	explained("VM.disks", "disks.size");
-	explained("vm.disks.size", "from 4KiB to 64TiB; required");
+	explained("vm.disks.size", "from 4KiB to 64TiB");
+	explained("volume.size", "; required");
 	explained("vm.memory", "at the next VM start");
 	explained("vm.", "vm.memory");
 	not_explained("pod", "unknown kind 'pod'");
