@@ -81,6 +81,8 @@ void store_status_load(struct store *s, const char *kind, const char *name, cons
 
 			if (f->kind == MESSAGE_U64)
 				(void)unpack_u64(unpack_key(u.root, f->name), member);
+			else if (f->kind == MESSAGE_BOOL)
+				(void)unpack_bool(unpack_key(u.root, f->name), member);
 			else
 				(void)unpack_str(unpack_key(u.root, f->name), member, f->size);
 		}
@@ -97,9 +99,11 @@ void store_status_pack(const struct message_type *type, const void *status, stru
 	for (const struct message_field *f = type->fields; f < type->fields + type->n_fields; f++) {
 		const void *member = (const char *)status + f->offset;
 
-		CHECK(f->kind == MESSAGE_U64 || f->kind == MESSAGE_STR);
+		CHECK(f->kind == MESSAGE_U64 || f->kind == MESSAGE_BOOL || f->kind == MESSAGE_STR);
 		if (f->kind == MESSAGE_U64)
 			pack_kv_u64(&p, f->name, *(const uint64_t *)member);
+		else if (f->kind == MESSAGE_BOOL)
+			pack_kv_bool(&p, f->name, *(const bool *)member);
 		else
 			pack_kv_str(&p, f->name, member);
 	}
