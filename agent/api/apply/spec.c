@@ -65,7 +65,8 @@ static void put_noted(const void *row, struct result_out *out)
 {
 	const struct noted *n = row;
 
-	note_show(n->kind, n->fields.root, result_put_value(out));
+	if (n->kind)
+		note_show(n->kind, n->fields.root, result_put_value(out));
 }
 
 void spec_put(struct api *api, const struct kind *k, const char *name, struct result_out *out)
@@ -87,12 +88,17 @@ static const struct result_key spec_vm_keys[] = {
 #undef S
 const struct result spec_vm_result = {"VmFields", spec_vm_keys};
 
+/* Without @vm, the row is blank. */
 void spec_put_vm(struct api *api, const struct store_vm *vm, struct result_out *out)
 {
 	char devices[NAME_BYTES_MAX] = "";
 	uint64_t hardware = 0;
 	struct noted n;
 
+	if (!vm) {
+		result_put_row(out, &(struct noted){.machine = ""});
+		return;
+	}
 	open_note(api, &vm_kind, vm->spec.name, &n);
 	(void)unpack_u64(unpack_key(n.fields.root, "hardware"), &hardware);
 	(void)unpack_str(unpack_key(n.fields.root, "devices"), devices, sizeof devices);

@@ -102,8 +102,8 @@ static void put_fields(const void *row, struct result_out *out)
 {
 	const struct vm_row *r = row;
 
-	if (r->has_definition)
-		spec_put_vm(r->shown.api, r->vm, out);
+	if (r->has_definition || r->has_blank_definition)
+		spec_put_vm(r->shown.api, r->has_definition ? r->vm : nullptr, out);
 }
 
 #define S struct vm_row
