@@ -33,7 +33,6 @@ class Stacks(test_ui.UiCase):
         b, c = self.b, self.c
         apply(c, service("db", networks=[]), service("app", ["shop-db"], networks=[]))
         self.wait_state("running")
-        c.command(1, "stack", "snapshot", "shop", "good")
         self.log_in()
         b.go("stacks")
         b.shows("2 of 2", "main table")
@@ -41,8 +40,12 @@ class Stacks(test_ui.UiCase):
         b.click("shop", "main table a")
         b.shows("shop-app", "main table")
         self.look("stack")
-        b.click("Roll back", "main button")
         b.record_toasts()
+        b.click("Snapshot", "main button")
+        b.submit("Create snapshot", name="good")
+        b.wait(lambda: all(f"Snapshot of shop-{vm} succeeded" in str(b.toasts()) for vm in ("db", "app")),
+               "the snapshots end")
+        b.click("Roll back", "main button")
         b.submit("Roll back", snapshot="good")
         b.wait(lambda: "Rollback of shop succeeded" in str(b.toasts()), "the rollback ends")
         self.wait_state("running")
@@ -54,6 +57,10 @@ class Stacks(test_ui.UiCase):
         b.click("Start", "main button")
         b.submit("Start")
         self.wait_state("running")
+        b.click("Remove", "main button")
+        b.submit("Remove", confirmation="shop")
+        b.wait(lambda: "Removal of shop succeeded" in str(b.toasts()), "the removal ends")
+        self.assertEqual(c.kedge(1, "vm", "ls")["vms"], [])
 
 
 if __name__ == "__main__":
