@@ -230,10 +230,11 @@ class OneSite(Case):
 class Members(Case):
     @row("node remove")
     def test_node_remove(self, name: str) -> Trial:
-        c = self.c = self.enterContext(stand_ins.Cluster(4, name=name))
+        c = self.c = self.enterContext(stand_ins.Cluster(3, name=name))
         disk = stand_ins.disk("root", replicas=2)
-        c.apply(1, stand_ins.text_of(*(stand_ins.vm(f"vm{i}", disks=[disk]) for i in range(4))), True, "--wait")
-        return Trial(c.node(1), "node remove n4 --yes", lambda: len(c.status(1)["nodes"]) == 3)
+        vms = (stand_ins.vm(f"vm{i}", disks=[disk], run=False) for i in range(3))  # stand-ins cannot migrate
+        c.apply(1, stand_ins.text_of(*vms), True, "--wait")
+        return Trial(c.node(1), "node remove n3 --yes", lambda: len(c.status(1)["nodes"]) == 2)
 
 
 class TwoSites(Case):
