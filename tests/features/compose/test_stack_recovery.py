@@ -108,7 +108,8 @@ class Restore(Shop):
         back_up(a)
         self.assertIn("in no backup", self.refused(a, "stack", "restore", "none", "--yes"))
 
-        run(a, "stack", "restore", "shop", "--yes")
+        # The policy may have saved the detached volumes meanwhile, whose points are then newer than the stack's.
+        run(a, "stack", "restore", "shop", "--yes", "--accept-data-loss")
         self.assertEqual(sorted(vms(a)), ["shop-app", "shop-db"])
         self.assertEqual(stamp_of(a, "shop-db.root"), "sales")
         a.wait_for(lambda: a.kedge(1, "stack", "ls")["stacks"][0]["ready_vms"] == 2, 60, "it runs")
