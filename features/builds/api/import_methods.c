@@ -98,6 +98,7 @@ int method_import_begin(struct api *api, const struct msgpack_object *params, st
 	c->preferred_nodes = node_set_of(job.node);
 	if (imports_apply(api, &import, plan, c, e) < 0 || check_new(api, c, e) < 0)
 		return e->code;
+	buf_free(&c->result); /* that of the apply */
 	if (is_primary_of_all(c, job.node))
 		lock_disks(&job, unpack_key(plan, "documents"), import.run, c);
 	else

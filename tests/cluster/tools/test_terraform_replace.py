@@ -48,7 +48,7 @@ class Replacement(Case):
         vm = self.tf.add("vm", "web", **STOPPED, firmware="uefi", disks=[disk(image="first", size="2MiB")])
         self.tf.apply()
         first = self.volumes("web.")
-        self.assertIn("'web.root' is renamed to web.root-old1", self.tf.apply("-replace=kedge_vm.web"))
+        self.assertIn("volume web.root is renamed to web.root-old1", self.tf.apply("-replace=kedge_vm.web"))
         second = self.volumes("web.")
         self.assertEqual({name: second[name + "-old1"] for name in first}, first)
         self.tf.run("taint", "kedge_vm.web")
