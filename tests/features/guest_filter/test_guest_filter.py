@@ -4,6 +4,7 @@
 import json
 import subprocess
 import sys
+import unittest
 
 import harness
 from test_networks import PC, Shop
@@ -16,6 +17,22 @@ while True:
     for server in select.select(servers, [], [])[0]:
         server.accept()[0].close()
 """
+
+
+class Table(unittest.TestCase):
+    def test_the_kernel_knows_a_target_while_it_is_defined(self) -> None:
+        with harness.NoGuests(1, namespaces=True, name="trusted") as c:
+            nas = c.node(1).host.rpartition(".")[0] + ".222"  # in the cluster's own network
+
+            def is_blocked() -> bool:
+                return nas in subprocess.check_output(c.node(1).inside(["nft", "list", "ruleset"]), text=True)
+
+            c.apply(1, "{kind: network, name: back, managed: true, encrypt: false}")
+            self.assertFalse(is_blocked())
+            c.apply(1, "{kind: backup-target, name: nas, type: nfs, url: 'nfs://%s/backups'}" % nas)
+            c.wait_for(is_blocked, 60, "the target is blocked")
+            c.command(1, "delete", "backup-target", "nas")
+            c.wait_for(lambda: not is_blocked(), 60, "the target is free")
 
 
 class Filter(Shop):

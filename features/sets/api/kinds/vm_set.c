@@ -77,7 +77,7 @@ static void put_members(const void *row, struct result_out *out)
 #define S struct set_row
 static const struct result_key status_keys[] = {
 	{"state", RESULT_STRING, FROM(state),
-	 .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|standby"},
+	 .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|refused|standby"},
 	{"desired", RESULT_INTEGER, FROM(status.desired)},
 	{"ready", RESULT_INTEGER, FROM(status.ready)},
 	{"updated", RESULT_INTEGER, FROM(status.updated)},

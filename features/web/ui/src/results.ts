@@ -1423,7 +1423,8 @@ export type VmSetMember = {
 };
 
 export type VmSetStatus = {
-  state: 'pending' | 'ready' | 'scaling' | 'updating' | 'degraded' | 'limited' | 'halted' | 'paused' | 'standby';
+ 
+  state: 'pending' | 'ready' | 'scaling' | 'updating' | 'degraded' | 'limited' | 'halted' | 'paused' | 'refused' | 'standby';
   desired: number; ready: number; updated: number; scaled: string | null; error: string | null; limit: string | null;
   delay: string | null; next_period: string | null; kernel_digest: string | null; initrd_digest: string | null;
   forecast_percent: number | null; members: VmSetMember[];
