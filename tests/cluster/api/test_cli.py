@@ -223,7 +223,7 @@ class OneNode(Case):
         before = self.kedge("get", "vm", "tuned")
         self.assertIn("would be changed", self.kedge("vm", "set", "tuned", "vcpus=2", "--dry-run"))
         for wrong in ("memory=much", "memroy=1GiB", "name=other", "vcpus", "disks.none.size=1GiB", "disks.root=1",
-                      "memory.x=1", "networks=[", "networks=#", "memory=", "=", "description=\udcff"):
+                      "memory.x=1", "networks=[", "networks=#", "memory=0", "=", "description=\udcff"):
             self.assertNotIn("<fields>", self.kedge("vm", "set", "tuned", "vcpus=3", wrong, code=INVALID))
         for line, kind in (("volume create a", "volume"), ("vm nic add tuned lan", "vm")):
             self.assertIn("kedge explain %s)" % kind, self.kedge(*line.split(), "colour=red", code=INVALID))

@@ -27,7 +27,7 @@ READS = """
     status, support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait,
     volume wait-sync,
     availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
-    fleet revocations, fleet offered, compliance assess"""
+    fleet revocations, fleet offered, compliance assess, encryption decrypt"""
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     fleet approve, fleet host-witnesses, fleet retry,

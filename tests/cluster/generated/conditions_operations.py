@@ -16,7 +16,7 @@ EXEMPT = {
                              fleet-link.read""",
     "It is the same as apply": "resource.apply",
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
-                                node.selftest node.start_selftest vm.repair balance.apply vm.reach""",
+                                node.selftest node.start_selftest vm.repair balance.apply vm.reach stack.drill""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
                                       fleet-site.token fleet-rollout.approve fleet-rollout.retry
                                       fleet.revoke fleet.cancel_revocation
@@ -30,6 +30,8 @@ EXEMPT = {
                                                   backup.release backup.adopt node.abandon cert.pin site.rebuild""",
     "It needs a second site, and test_site_life.py combines it with changes": """site.handover site.failover site.test
                                                                                  site.end_test site.sync""",
+    "It needs a stack of containers, and test_lost_clients.py interrupts it": """stack.start stack.stop stack.backup
+                                                                                 stack.rollback stack.remove""",
     "It only changes a credential": """user.password user.grant user.set_totp user.reset_totp user.unlock
                                        login.revoke directory-user.reset directory-user.unlock
                                        encryption.recovery_key""",

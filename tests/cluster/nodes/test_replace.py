@@ -52,7 +52,7 @@ class References(unittest.TestCase):
                     + c.vm_yaml("till", run=False, extra="placement: {nodes: [n3]}\n"))
             planned = c.kedge(1, "node", "remove", "n3", "--dry-run")["effects"]
             self.assertEqual({e["name"] for e in planned if e["effect"] == "warning"},
-                             {"data", "plant", "scale", "till"})
+                             {"data", "n3", "plant", "scale", "till"})
             c.kill_node(3)
             done = c.wait_for(lambda: c.command(1, "node", "remove", "n3", "--yes"), DEADLINE, "n3 is removed")
             for kind, name in ("network", "plant"), ("device", "scale"), ("vm", "till"), ("volume", "data"):

@@ -182,7 +182,7 @@ class LongestNames(Sites):
             self.assertIn(f'kedge_site_lag_seconds{{vm="{vm}"}}', run(cluster, "metrics"))
         self.assertRegex(run(b, "site", "failover", plan, "--unplanned", "--dry-run"),
                          vm + r".*at most the last \d+\.\d s of writes")
-        run(a, "site", "handover", plan, "--yes")
+        run(a, "site", "handover", plan, "--yes", "--force")  # the other site has no hypervisor
         run(b, "site", "failover", plan, "--no-start")
         self.assertEqual(writer.instant_at(b), len(writer.acknowledged))
 
