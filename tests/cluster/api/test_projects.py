@@ -272,7 +272,7 @@ class Isolation(Case):
                     self.assert_discreet(params, (error, result))
                     if name == "backup.points":
                         self.assertEqual((result["points"], result["repositories"]), ([], []))
-                    elif name in ("vm.files", "stack.list", "stack.inventory"):  # which also answer for names that do not exist
+                    elif name in ("vm.files", "stack.list", "stack.inventory"):  # they also answer for unknown names
                         self.assertEqual((error, result), self.call(self.intruder, name, {**params, "name": "absent"}))
                     elif name != "upload.end":  # test_names_stay_unique
                         self.assertIn(error and error["symbol"], ("denied", "not-found", "exists"), (name, params))

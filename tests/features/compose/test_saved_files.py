@@ -72,7 +72,8 @@ class SavedFiles(test_compose.Files):
                                     directory).stderr, "")
         secrets = list(yaml.safe_load_all((directory / "rollout/secrets.yaml").read_text()))
         rendered = set()
-        for document in yaml.safe_load_all(yaml.safe_load((directory / "rollout/rollout.yaml").read_text())["documents"]):
+        rollout = yaml.safe_load((directory / "rollout/rollout.yaml").read_text())
+        for document in yaml.safe_load_all(rollout["documents"]):
             text = document.get("value") or document.get("text") or ""
             for secret in secrets:
                 text = text.replace("${values." + secret["name"] + "}", secret["value"])
