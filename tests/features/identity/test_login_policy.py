@@ -141,7 +141,8 @@ class OneNode(Case):
         self.c.command(1, "login-policy", "set", "default", "require-totp=false")
         self.log_in("dora", password=STRONG % 1).ok("GET", "/v1/vms")
         self.wait_status("dora", "state", "active")
-        self.c.command(1, "user", "password", "dora", "--role", "operator", "--remove-last-admin", text=PASSWORD)
+        self.c.command(1, "user", "set", "dora", "role=operator", "--remove-last-admin")
+        self.add_user("dora")
         self.call(self.log_in("dora"), "status", 403)
 
     def test_lockout(self) -> None:
