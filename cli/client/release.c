@@ -50,6 +50,18 @@ int release_check(const struct args *args, struct err *e)
 	return level >= 0 && level < CLUSTER_LEVEL_LOWEST ? release_refuse(e) : level;
 }
 
+int release_require(const struct args *args, int level, const char *action, struct err *e)
+{
+	int known = release_check(args, e);
+
+	if (known < 0 || known >= level)
+		return known < 0 ? known : 0;
+	return err_set(e, PROTO_E_CONFLICT,
+		       "%s requires cluster feature level %d: upgrade all nodes, and wait until the rollback window "
+		       "has ended (kedge status). Until then, use the kedge command of release " RELEASE_LOWEST,
+		       action, level);
+}
+
 int release_explain(const struct args *args, int rc, struct err *e)
 {
 	static thread_local bool is_asking; /* the requests for the level may be refused too */

@@ -9,6 +9,9 @@
 /* [worker] Returns the cluster's feature level, or a PROTO_E_*, also if that level is too low. It is asked for once. */
 [[nodiscard]] int release_check(const struct args *args, struct err *e);
 
+/* [worker] Refuses @action, which the previous release's command performs itself, in a cluster below @level. */
+[[nodiscard]] int release_require(const struct args *args, int level, const char *action, struct err *e);
+
 /* [any] Reports that the cluster is too old, and returns PROTO_E_CONFLICT. */
 int release_refuse(struct err *e);
 

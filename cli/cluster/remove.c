@@ -152,15 +152,8 @@ static int remove_running(const struct args *args, struct err *e)
 {
 	struct progress progress = {.unhindered_at = clock_boottime()};
 	struct follow f = FOLLOW(args, look, .ctx = &progress, .every = ASK_EVERY);
-	int rc = release_check(args, e);
+	int rc = change(args, "node.evacuate", "remove", e);
 
-	if (rc >= 0 && rc < FEATURE_SERVER_RULES)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "removing a running node requires cluster feature level %d: upgrade all nodes, and wait "
-			       "until the rollback window has ended (kedge status)",
-			       FEATURE_SERVER_RULES);
-	if (rc >= 0)
-		rc = change(args, "node.evacuate", "remove", e);
 	return rc < 0 ? rc : cli_follow(&f, e);
 }
 
@@ -191,6 +184,8 @@ int command_node_remove(const struct args *args, struct err *e)
 	rc = ask_until_certain(args, &removal, e);
 	if (rc == 0 && flag_of(removal.result, "up"))
 		running = removal.result;
+	if (running)
+		rc = release_require(args, FEATURE_SERVER_RULES, "removing a running node", e);
 	if (rc == 0 && !args->dry_run) { /* whose effects include these */
 		warn_of_references(removal.result);
 		print_effects(removal.result); /* only warnings, which go to stderr */

@@ -3,6 +3,7 @@
 #include "features/compose/cli/stack.h"
 
 #include "base/container_names.h"
+#include "cli/client/release.h"
 #include "cli/cluster/placement.h"
 #include "cli/objects/apply_outcome.h"
 #include "cli/objects/dry_run.h"
@@ -99,7 +100,17 @@ int command_stack_start(const struct args *args, struct err *e)
 
 int command_stack_stop(const struct args *args, struct err *e)
 {
-	return stack_report(args, stack_run_job(args, "stack.stop", nullptr, nullptr, e), "stopped", "stopped");
+	int rc = release_require(args, FEATURE_STACK_JOBS, "stopping a stack", e);
+
+	if (rc == PROTO_E_CONFLICT) { /* an urgent stop must not depend on another program */
+		const struct err refusal = *e;
+
+		return err_set(e, rc, "%s, or, in no order, kedge vm stop --label " STACK_LABEL "=%.64s", refusal.text,
+			       args->words[0]);
+	}
+	if (rc == 0)
+		rc = stack_run_job(args, "stack.stop", nullptr, nullptr, e);
+	return stack_report(args, rc, "stopped", "stopped");
 }
 
 static void print_objects(const struct msgpack_object *result, const char *key)
@@ -115,9 +126,11 @@ static void print_objects(const struct msgpack_object *result, const char *key)
 int command_stack_rm(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = stack_run_job(args, "stack.remove", ARGS(ARG_BOOL("volumes", option_flag(args, "--volumes"))), &answer,
-			       e);
+	int rc = release_require(args, FEATURE_STACK_JOBS, "removing a stack", e);
 
+	if (rc == 0)
+		rc = stack_run_job(args, "stack.remove", ARGS(ARG_BOOL("volumes", option_flag(args, "--volumes"))),
+				   &answer, e);
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {

@@ -3,6 +3,7 @@
 #include "features/compose/cli/stack.h"
 
 #include "cli/client/freeze_args.h"
+#include "cli/client/release.h"
 #include "cli/objects/job.h"
 #include "cli/output/times.h"
 #include "features/backup/cli/backup.h"
@@ -60,6 +61,8 @@ int command_stack_rollback(const struct args *args, struct err *e)
 	struct stack s;
 	int rc = stack_open(args, &s, e);
 
+	if (rc == 0)
+		rc = release_require(args, FEATURE_STACK_JOBS, "rolling a stack back", e);
 	if (rc == 0)
 		rc = backup_names_snapshot(args, stack_vm(&s, 0, vm), at, &is_name, e);
 	if (rc == 0 && !is_name)

@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "cli/client/follow.h"
+#include "cli/client/release.h"
 #include "cli/objects/apply_outcome.h"
 #include "cli/vms/logs.h"
 #include "features/azure/azure.h"
@@ -17,13 +18,15 @@
 #define INIT_PREFIX "kedge-init: "
 #define MERGE_TIME  (300 * USEC_PER_SEC)
 
-/* A node of an earlier release would apply the documents without its checks, but refuses this method. */
+/* Below FEATURE_STACK_JOBS, the cluster would apply the documents without its checks. */
 int stack_read_inventory(struct compose *c, const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	char former[NAME_BYTES_MAX];
-	int rc = ask_call(args, ASK_READ, "stack.inventory", ARGS(ARG_STR("name", c->name)), &answer, e);
+	int rc = release_require(args, FEATURE_STACK_JOBS, "importing a Compose file", e);
 
+	if (rc == 0)
+		rc = ask_call(args, ASK_READ, "stack.inventory", ARGS(ARG_STR("name", c->name)), &answer, e);
 	c->origin = compose_format(c, "%016llx",
 				   (unsigned long long)fnv64(FNV64_START, c->directory, strlen(c->directory)));
 	if (rc == 0)

@@ -40,8 +40,9 @@ export function composeSource(isUpdate = false): Source {
       yield { name: 'variables', label: 'Variables', type: 'lines', example: 'TAG=1.27', isOptional: true, isExact: true, help: 'As in .env.' };
     },
     async plan({ compose, variables, published, project, stack: name }) {
+      if (isUpdate && !isChecked()) throw new Error(`Updating a stack requires cluster feature level ${STACK_JOBS_LEVEL}: upgrade all nodes, and wait until the rollback window has ended.`);
       stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published } });
-      if (isUpdate && isChecked() && !stack.exists) throw new Error(`There is no stack named ${stack.name}.`);
+      if (isUpdate && !stack.exists) throw new Error(`There is no stack named ${stack.name}.`);
       if (!stack.exists) stack.documents = stack.documents.map(document => ({ ...document, project }));
       if (!isChecked()) return dryRun(stack);
       // The review lists a volume that is no longer mounted, and confirming it is the consent.
