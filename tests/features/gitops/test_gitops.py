@@ -175,25 +175,25 @@ class GitOps(harness.ClusterCase):
 
     def test_only_a_revert_gets_the_disks_of_a_deleted_vm(self):
         def disk():
-            return self.kedge("volume", "show", "till.root")["volume"]["id"]
+            return self.kedge("volume", "show", "kiosk.root")["volume"]["id"]
 
         image = Path(self.c.root, "base.raw")
         image.write_bytes(b"\x11" * 4096)
         self.c.command(1, "image", "add", "base", str(image))
-        files = {"site/a.yaml": vm("keel"), "site/b.yaml": vm("till", disks=[{"name": "root", "image": "base"}])}
+        files = {"site/a.yaml": vm("keel"), "site/b.yaml": vm("kiosk", disks=[{"name": "root", "image": "base"}])}
         self.repo.commit(files)
         self.define(prune=True)
         first = disk()
         for commit in {"site/b.yaml": None}, files:
             self.repo.commit(commit)
             self.sync()
-        self.assertEqual((bool(self.c.vm(1, "till")), disk()), (True, first))
+        self.assertEqual((bool(self.c.vm(1, "kiosk")), disk()), (True, first))
 
-        self.kedge("vm", "rm", "till", "--wait")
+        self.kedge("vm", "rm", "kiosk", "--wait")
         done = self.c.command(self.node, "source", "sync", "site", "--force", check=False)
-        self.assertRegex(done.stderr, "data of a deleted VM.*kedge volume set-aside.*kedge vm undelete till")
-        self.assertIsNone(self.c.vm(1, "till"))
-        self.kedge("volume", "set-aside", "till.root")
+        self.assertRegex(done.stderr, "data of a deleted VM.*kedge volume set-aside.*kedge vm undelete kiosk")
+        self.assertIsNone(self.c.vm(1, "kiosk"))
+        self.kedge("volume", "set-aside", "kiosk.root")
         self.sync("--force")
         self.assertNotEqual(disk(), first)
 
