@@ -137,7 +137,7 @@ bool option_is_accepted(const struct command *c, size_t option)
 		return is_in(c->options, "--wait") || is_in(c->options, "--no-wait") || is_in(c->options, "--detach");
 	if (strcmp(name, "--remove-last-admin") == 0) /* the refusal names it, so no help lists it */
 		return is_in("apply edit delete", c->words) ||
-		       is_in("user rm user set identity-provider rm identity-provider set", c->words);
+		       is_in("user rm user set user password identity-provider rm identity-provider set", c->words);
 	return option < COMMON_OPTIONS || is_in(c->options, name) || (strcmp(name, "--csv") == 0 && command_is_list(c));
 }
 

@@ -58,7 +58,8 @@ int ask_within(const struct args *args, const char *method, struct pack *p, usec
 	struct rpc_target target = {0};
 	int rc = project_pack(args, p, e);
 
-	if (option_flag(args, "--remove-last-admin") && (strstr(method, "apply") || strstr(method, "delete")))
+	if (option_flag(args, "--remove-last-admin") &&
+	    (strstr(method, "apply") || strstr(method, "delete") || strcmp(method, "user.password") == 0))
 		pack_kv_bool(p, "remove_last_admin", true);
 	pack_end(p);
 	if (rc == 0)

@@ -7,6 +7,7 @@
 #include "features/identity/api/feature.h"
 #include "features/identity/api/logins.h"
 #include "features/identity/api/people.h"
+#include "features/identity/api/role_grants.h"
 #include "features/identity/api/session_rows.h"
 #include "features/identity/api/token_expiry.h"
 #include "features/identity/kinds/identity_provider.h"
@@ -128,7 +129,7 @@ static void pack_token(struct api *api, const void *spec, struct pack *p)
 					    .last_used = token_last_use(api, token)});
 }
 
-static void pack_grant(struct api *, const void *spec, struct pack *p)
+static void pack_grant(struct api *api, const void *spec, struct pack *p)
 {
 	const struct role_grant_spec *g = spec;
 	char subject[SUBJECT_BYTES];
@@ -139,7 +140,7 @@ static void pack_grant(struct api *, const void *spec, struct pack *p)
 					    .by = role_grant_kind.name,
 					    .id = g->name,
 					    .who = with_role(g->role, g->in_project),
-					    .console_of = g->vm[0] ? g->vm : nullptr,
+					    .console_of = g->vm[0] ? role_grants_vm_name(api, g) : nullptr,
 					    .expires = role_grant_expiry(g)});
 }
 

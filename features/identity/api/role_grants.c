@@ -133,6 +133,24 @@ struct role_grants *role_grants_free(struct role_grants *all)
 	return NULL;
 }
 
+static const struct store_vm *find_vm(struct api *api, const struct role_grant_spec *g)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	for (const struct store_vm *vm = vms; g->vm_id[0] && vm < vms + n; vm++)
+		if (!vm->deleting && strcmp(vm->spec.uuid, g->vm_id) == 0)
+			return vm;
+	return nullptr;
+}
+
+const char *role_grants_vm_name(struct api *api, const struct role_grant_spec *g)
+{
+	const struct store_vm *vm = find_vm(api, g);
+
+	return vm ? vm->spec.name : g->vm;
+}
+
 /* ---- principals ---- */
 
 static void add(const struct grant *g, struct principal *who)
@@ -279,15 +297,7 @@ static void propose_deletion(struct role_grants *all, const struct grant *g)
 
 static bool has_lost_vm(struct api *api, const struct role_grant_spec *g)
 {
-	size_t n;
-	const struct store_vm *vms = node_vms(api->node, &n);
-
-	if (!g->vm_id[0] || node_changes(api->node) != store_changes(api->store))
-		return false;
-	for (const struct store_vm *vm = vms; vm < vms + n; vm++)
-		if (!vm->deleting && strcmp(vm->spec.uuid, g->vm_id) == 0)
-			return false;
-	return true;
+	return g->vm_id[0] && node_changes(api->node) == store_changes(api->store) && !find_vm(api, g);
 }
 
 static void user_deleted_cb(void *ctx, int status, const struct store_result *result)

@@ -7,6 +7,7 @@
 
 struct identity;
 struct identity_provider;
+struct role_grant_spec;
 
 /* Add the unexpired grants to @who, which already has its own roles, and set who->is_temporary if one raises a role. */
 void role_grants_add_for_user(struct api *api, const char *user, struct principal *who);
@@ -17,6 +18,9 @@ void role_grants_add_for_identity(struct api *api, const struct identity_provide
 size_t role_grants_count(struct api *api, const char *user, const char *except);
 /* For kind_ops.release: end the sessions of a local user who has no role but this grant of a console. */
 void role_grants_release(struct api *api, const char *name, struct change *c);
+
+/* The current name of the VM whose console @g gives. It is valid until the loop continues. */
+const char *role_grants_vm_name(struct api *api, const struct role_grant_spec *g);
 
 /* The wall time that expiries are compared with. */
 usec_t role_grants_now(struct api *api);

@@ -123,7 +123,7 @@ static void applied_cb(void *ctx, const struct reply *reply)
 	if (reply->error.code == 0 && u->hash[0])
 		password_report_check(u->api, u->user, u->password, u->hash);
 	if (reply->error.code != 0 || is_applied_here(u)) {
-		finish(u, reply->error.code, reply->error.text);
+		finish_with(u, reply->error.code, reply->error.text, &reply->error.keys);
 	} else {
 		u->deadline = clock_boottime() + APPLY_PATIENCE;
 		u->next = identity_state(u->api)->updates;
@@ -217,10 +217,12 @@ static void apply(struct credential_update *u, const struct msgpack_object *user
 {
 	struct buf params = {0};
 	struct pack p = {.out = &params};
+	bool consents = false;
 
 	(void)unpack_u64(unpack_key(user, "revision"), &u->replaced);
+	(void)unpack_bool(unpack_key(u->request->params, "remove_last_admin"), &consents);
 	pack_map(&p);
-	call_pack(&p, ARGS(ARG_NEW_SESSION));
+	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_IF(consents, ARG_BOOL("remove_last_admin", true))));
 	pack_key(&p, "documents");
 	pack_array(&p);
 	if (u->vm[0])

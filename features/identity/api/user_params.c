@@ -20,6 +20,7 @@ const struct param params_user_password[] = {
 	{"password", PARAM_STRING, .help = "at least 8 characters, or as the login policy requires", .required = true},
 	{"role", PARAM_STRING, .help = "viewer, auditor, operator or admin; by default unchanged, or viewer"},
 	{"project", PARAM_STRING, .help = "the role applies to this project; a new user gets no other"},
+	{"remove_last_admin", PARAM_BOOLEAN, .help = "proceed although no admin could log in afterwards"},
 	{0},
 };
 

@@ -80,6 +80,8 @@ class Rights(harness.ClusterCase):
         define(self.c, "old")
         self.assertEqual([vendor.request("POST", "/v1/vms/%s/stop" % vm, {}).status for vm in ("old", "new")],
                          [403, 200])
+        self.assertEqual([row["roles"] for row in self.c.kedge(1, "access", "ls")["access"]
+                          if (row["name"], row["by"]) == ("follower", "role-grant")], ["console of new"])
         self.c.command(1, "vm", "rm", "new")
         self.await_logout(vendor)
         self.until(lambda: "follower" not in self.users(), "the user is deleted")

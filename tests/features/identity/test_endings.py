@@ -60,6 +60,10 @@ class Endings(harness.ClusterCase):
                       "user set ada password-hash=none", "user password ada --role viewer"):
             self.assertIn("is the last admin", self.c.refusal(1, *words.split(), text=PASSWORD).stderr, words)
         self.assertEqual(program.once("DELETE", "/v1/users/ada").error["remedy"]["params"], {"remove_last_admin": True})
+        refusal = program.once("POST", "/v1/rpc/user.password", {"name": "ada", "password": PASSWORD, "role": "viewer"})
+        self.assertEqual(refusal.error["remedy"]["params"], {"remove_last_admin": True})
+        self.assertIn("(viewer)", self.kedge("user password ada --role viewer --remove-last-admin", PASSWORD))
+        self.kedge("user set ada role=admin")
         successor = {"kind": "identity-provider", "name": "corp", "rules": [{"group": "it", "role": "admin"}],
                      "oidc": {"issuer": "https://127.0.0.1:%d" % harness.free_port(1), "client-id": "kedge"}}
         self.c.apply(1, "{kind: user, name: ada, role: viewer}\n---\n" + json.dumps(successor))
