@@ -386,14 +386,50 @@ static void card_on(struct store *store, const struct vm_card *c, const char *ma
 	(void)snprintf(ret->address, sizeof ret->address, "%.45s", c->address);
 }
 
-/* The Kubernetes driver calls the API from VMs with volume slots. A project that is kept off the nodes' network does
- * not get at its services by writing a rule. */
+struct slot_search {
+	const char *project;
+	bool is_found;
+};
+
+static void find_slots_cb(void *ctx, const struct resource_key *, const struct store_resource *row, struct message_bin spec)
+{
+	static const char field[] = "volume-slots";
+	struct slot_search *search = ctx;
+	struct unpack u = {0};
+	uint64_t slots = 0;
+
+	if (search->is_found || strcmp(row->project, search->project) != 0 ||
+	    !memmem(spec.p, spec.n, field, strlen(field)))
+		return;
+	if (unpack_open(&u, spec.p, spec.n) == 0 && !unpack_u64(unpack_key(u.root, field), &slots))
+		(void)unpack_u64(unpack_key(unpack_key(u.root, "template"), field), &slots);
+	search->is_found = slots > 0;
+	unpack_free(&u);
+}
+
+/* The driver's controller runs on a control plane, which shares its project with the workers, but has no slots. */
+static bool has_kubernetes_workers(struct store *store, const char *project)
+{
+	struct slot_search search = {.project = project};
+
+	if (strcmp(project, PROJECT_DEFAULT) == 0)
+		return false;
+	store_resources_since(store, "vm-set", 0, find_slots_cb, &search);
+	if (!search.is_found)
+		store_resources_since(store, "vm", 0, find_slots_cb, &search);
+	return search.is_found;
+}
+
+/* The Kubernetes driver calls the API. A project that is kept off the nodes' network does not get at its services by
+ * writing a rule. */
 static void give_passes(struct store *store, const char *vm, const struct vm_spec *spec, struct lan_options *ret)
 {
 	char project[NAME_BYTES_MAX];
 
-	ret->pass = spec->volume_slots > 0 ? PASS_API : PASS_NONE;
-	if (spec->n_firewall > 0 && store_project_of(store, "vm", vm, project))
+	if (!store_project_of(store, "vm", vm, project))
+		return;
+	ret->pass = spec->volume_slots > 0 || has_kubernetes_workers(store, project) ? PASS_API : PASS_NONE;
+	if (spec->n_firewall > 0)
 		ret->rule_pass = store_project_may_use(store, project, "network", LAN) ? PASS_ALL : PASS_API;
 }
 
