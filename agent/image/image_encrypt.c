@@ -15,7 +15,7 @@
 #include <string.h>
 
 constexpr usec_t RETRY_AFTER = 30 * USEC_PER_SEC;
-constexpr usec_t SWEEP_EVERY = 5 * USEC_PER_SEC;
+constexpr usec_t SWEEP_EVERY = 10 * USEC_PER_SEC; /* jobs and deletions retire files too */
 
 struct image_conversion {
 	struct image_job job;
@@ -24,11 +24,6 @@ struct image_conversion {
 	_Atomic bool cancel;
 	int rc;
 	struct err e;
-};
-
-struct sweep {
-	struct image_job job;
-	size_t left;
 };
 
 /* ---- on a worker ---- */
@@ -42,7 +37,7 @@ static void convert_run(struct image_job *j)
 
 static void sweep_run(struct image_job *j)
 {
-	CONTAINER_OF(j, struct sweep, job)->left = data_files_sweep(j->im->folder, &j->im->closing);
+	(void)data_files_sweep(j->im->folder, &j->im->closing);
 }
 
 /* ---- on the loop ---- */
@@ -95,21 +90,19 @@ bool image_is_for_qemu(struct images *im, struct image *i)
 
 static void sweep_done(struct image_job *j)
 {
-	struct sweep *s = CONTAINER_OF(j, struct sweep, job);
-
 	j->im->encryption.is_busy = false;
-	j->im->encryption.sweep_due = s->left ? clock_boottime() + SWEEP_EVERY : USEC_INFINITY;
+	j->im->encryption.sweep_due = clock_boottime() + SWEEP_EVERY;
 	j->im->next_look = 0;
-	free(s);
+	free(j);
 }
 
 static void sweep(struct images *im)
 {
-	struct sweep *s = xcalloc(1, sizeof *s);
+	struct image_job *j = xcalloc(1, sizeof *j);
 
-	s->job = (struct image_job){.run = sweep_run, .done = sweep_done};
+	*j = (struct image_job){.run = sweep_run, .done = sweep_done};
 	im->encryption.is_busy = true;
-	image_job_begin(im, &s->job);
+	image_job_begin(im, j);
 }
 
 void image_encryption_step(struct images *im)

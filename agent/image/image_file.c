@@ -4,11 +4,13 @@
 
 #include "agent/image/scrub.h"
 #include "base/child_files.h"
+#include "base/storage/data_discard.h"
 #include "base/storage/data_file.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -304,7 +306,7 @@ struct image_writer *image_writer_free(struct image_writer *w)
 		return NULL;
 	(void)close(w->fd);
 	if (!w->kept)
-		(void)unlink(w->part);
+		(void)data_file_discard(w->part);
 	(void)net_digest_free(w->sum);
 	free(w);
 	return NULL;
@@ -438,9 +440,11 @@ void image_scan(const char *folder, void (*found)(void *ctx, const char *digest)
 
 	while (dir && (entry = readdir(dir))) {
 		size_t n = strlen(entry->d_name);
+		char path[IMAGE_PATH_MAX + NAME_MAX];
 
+		(void)snprintf(path, sizeof path, "%.1000s/%s", folder, entry->d_name);
 		if (n > strlen(PART) && strcmp(entry->d_name + n - strlen(PART), PART) == 0)
-			(void)unlinkat(dirfd(dir), entry->d_name, 0);
+			(void)data_file_discard(path);
 		else if (image_is_digest(entry->d_name))
 			found(ctx, entry->d_name);
 	}

@@ -4,6 +4,7 @@
 
 #include "agent/image/images_internal.h"
 #include "agent/image/scrub.h"
+#include "base/storage/data_discard.h"
 #include "base/storage/data_file.h"
 
 #include <errno.h>
@@ -131,7 +132,7 @@ struct removal {
 
 static void remove_run(struct image_job *j)
 {
-	(void)unlink(((struct removal *)(void *)j)->part);
+	(void)data_file_discard(((struct removal *)(void *)j)->part);
 }
 
 static void free_job(struct image_job *j)

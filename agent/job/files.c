@@ -3,6 +3,7 @@
 #include "agent/job/attempt.h"
 
 #include "base/spawn.h"
+#include "base/storage/data_discard.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -20,7 +21,7 @@ void job_work_path(const struct job_attempt *a, char ret[IMAGE_PATH_MAX])
 /* rm is safe from links that the directory's owner creates meanwhile. */
 void job_remove_work(const char *path)
 {
-	if (unlink(path) < 0 && errno == EISDIR)
+	if (data_file_discard(path) < 0 && errno == EISDIR)
 		(void)spawn_run(&(struct spawn){.argv = (const char *[]){"rm", "-rf", "--", path, NULL},
 						.fds = {SPAWN_NULL, SPAWN_NULL, SPAWN_NULL}});
 }

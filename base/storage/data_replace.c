@@ -4,10 +4,12 @@
 #include "base/storage/data_file.h"
 
 #include "base/overwrite.h"
+#include "base/storage/data_discard.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +19,7 @@
 #define RETIRED ".plain"
 
 constexpr size_t COPY_BYTES = 256 << 10;
+constexpr int DEPTH_MAX = 8; /* of a job's directories */
 
 int data_file_copy(int from, int to, const _Atomic bool *cancel)
 {
@@ -43,6 +46,40 @@ int data_file_retire(const char *path)
 
 	(void)snprintf(second, sizeof second, "%s.%016llx" RETIRED, path, (unsigned long long)random_u64());
 	return link(path, second);
+}
+
+/* Moves the plain files at or below @name to @destination. Another user may own them, so it follows no link. */
+static void retire_all(int parent, const char *name, int destination, int depth)
+{
+	int fd = openat(parent, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	DIR *stream = fd >= 0 && depth < DEPTH_MAX ? fdopendir(fd) : nullptr;
+	char retired[16 + sizeof RETIRED];
+	struct stat st;
+
+	if (stream) {
+		for (const struct dirent *entry; (entry = readdir(stream));)
+			if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+				retire_all(fd, entry->d_name, destination, depth + 1);
+		(void)closedir(stream);
+	} else if (fd >= 0) {
+		(void)snprintf(retired, sizeof retired, "%016llx" RETIRED, (unsigned long long)random_u64());
+		if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > 0 && !data_file_is_encrypted(fd))
+			(void)renameat(parent, name, destination, retired);
+		(void)close(fd);
+	}
+}
+
+int data_file_discard(const char *path)
+{
+	char *copy = xstrdup(path);
+	int directory = data_files_are_enabled() ? open(dirname(copy), O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
+
+	free(copy);
+	if (directory >= 0) {
+		retire_all(AT_FDCWD, path, directory, 0);
+		(void)close(directory);
+	}
+	return unlink(path);
 }
 
 bool data_file_is_retired(const char *name)

@@ -132,7 +132,7 @@ unpack() {
 	# ext4 leaves its first 1024 bytes unused.
 	jq -j "$volume_paths" "$blob" >volumes
 	printf '\0kedge-container%d%s' "$(grep -zcm 1 ^check= disk/config)" "$(head -c 512 volumes)" 1<>root.img
-	rm -r image
+	[ -e layers.spool ] || rm -r image # an encrypted node overwrites both
 }
 
 pinned() { # IMAGE DIGEST

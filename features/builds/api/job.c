@@ -112,7 +112,8 @@ static int add_outputs(struct job_attempt *a, int directory, const struct build_
 
 		if (fd < 0)
 			continue;
-		(void)unlinkat(dirfd(outputs), entry->d_name, 0);
+		if (!data_files_are_enabled() || strcmp(a->job.kind, JOB_PULL) != 0) /* or it is overwritten later */
+			(void)unlinkat(dirfd(outputs), entry->d_name, 0);
 		build_image_name(a->job.id, entry->d_name, image);
 		rc = add_output(a, fd, is_named ? a->job.object : image, spec, e);
 		(void)close(fd);
@@ -140,7 +141,7 @@ static void add_plan(struct job_attempt *a, int directory)
 	buf_free(&plan);
 }
 
-/* On an encrypted node, the worker of an import or a conversion gets a grant for its files, after the spec. */
+/* On an encrypted node, the worker gets a grant for its files, after the spec. The catalog is public. */
 static int run_worker(struct job_attempt *a, int directory, const struct build_spec *spec, bool *ret_is_complete,
 		      struct err *e)
 {
@@ -151,7 +152,7 @@ static int run_worker(struct job_attempt *a, int directory, const struct build_s
 	int rc = 0;
 
 	buf_append(&request, a->spec.data, a->spec.len);
-	if (data_files_are_enabled() && (is_import || strcmp(a->job.kind, JOB_CONVERT) == 0)) {
+	if (data_files_are_enabled() && strcmp(a->job.kind, JOB_CATALOG) != 0) {
 		data_grant_new(&grant);
 		buf_append(&request, &grant, sizeof grant);
 	}

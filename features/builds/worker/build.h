@@ -56,11 +56,13 @@ struct fetch {
 /* Copy the layer from the node's cache to @path. False: it has to be downloaded. */
 bool layers_take(const struct fetch *f, const char *digest, const char *path);
 void layers_keep(const struct fetch *f, const char *digest, const char *path);
-void layers_trim(void);
+/* With @sets_aside, the evicted layers move to the job's directory. */
+void layers_trim(bool sets_aside);
 
 /* ---- the tasks ---- */
 
-int pull_run(const struct worker *w, const struct build_spec *spec, struct err *e);
+/* Its files are plain. With @is_encrypted_node, it leaves them in its directory, for kedged to overwrite. */
+int pull_run(const struct worker *w, const struct build_spec *spec, bool is_encrypted_node, struct err *e);
 int import_run(const struct worker *w, const struct build_spec *spec, struct err *e);
 int convert_run(struct err *e);
 

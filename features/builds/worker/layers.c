@@ -53,7 +53,6 @@ bool layers_take(const struct fetch *f, const char *digest, const char *path)
 	if (fd < 0)
 		return false;
 	(void)futimens(fd, NULL);
-	(void)unlink(path); /* a manifest can list a layer twice, and the first one is a link to the cache */
 	rc = output_open(path, CRYPTO_SHA256, 0, &copy, &e);
 	while (rc == 0 && (n = read(fd, block, sizeof block)) > 0) {
 		rc = output_write(&copy, block, (size_t)n, &e);
@@ -82,7 +81,7 @@ static int newest_first(const void *a, const void *b)
 	return (left < right) - (left > right);
 }
 
-void layers_trim(void)
+void layers_trim(bool sets_aside)
 {
 	uint64_t limit = CACHE_BYTES_MAX, used = 0;
 	struct layer *layers;
@@ -100,7 +99,7 @@ void layers_trim(void)
 	qsort(layers, found.gl_pathc, sizeof *layers, newest_first);
 	for (size_t i = 0; i < found.gl_pathc; i++) {
 		used += (uint64_t)layers[i].st.st_size;
-		if (used > limit)
+		if (used > limit && (!sets_aside || rename(layers[i].path, basename(layers[i].path)) < 0))
 			(void)unlink(layers[i].path);
 	}
 	free(layers);

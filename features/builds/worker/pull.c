@@ -15,6 +15,7 @@
 
 #define HELPER         "kedge-container"
 #define MANIFEST       "image/manifest.json"
+#define SPOOL          "layers.spool" /* if it exists, the helper deletes neither it nor the layers */
 #define JSON_BYTES_MAX (4u << 20)
 #define INDEXES_MAX    4 /* inside each other */
 #define LAYERS_MAX     256
@@ -24,6 +25,7 @@ struct pull {
 	struct image_reference image;
 	struct buf authorization;          /* terminated, or empty */
 	char digest[DIGEST_BYTES_MAX + 8]; /* of the last download */
+	bool is_encrypted_node;
 };
 
 static const char *text_at(const json_t *object, const char *key)
@@ -121,11 +123,12 @@ static int get_part(struct pull *p, const json_t *descriptor, bool is_manifest, 
 	(void)snprintf(path, sizeof path, "image/%s", digest + strlen(CONTAINER_DIGEST_PREFIX));
 	if (is_manifest)
 		return get(p, "manifests", digest, JSON_BYTES_MAX, MANIFEST, e);
-	if (layers_take(&p->fetch, digest + strlen(CONTAINER_DIGEST_PREFIX), path))
+	if (access(path, F_OK) == 0 /* the manifest lists it twice */ ||
+	    layers_take(&p->fetch, digest + strlen(CONTAINER_DIGEST_PREFIX), path))
 		return 0;
 	pace_await_window(&p->fetch.spec->pace, 0);
 	rc = get(p, "blobs", digest, (uint64_t)size, path, e);
-	if (rc == 0)
+	if (rc == 0 && !(p->is_encrypted_node && p->fetch.spec->user[0]))
 		layers_keep(&p->fetch, digest + strlen(CONTAINER_DIGEST_PREFIX), path);
 	return rc;
 }
@@ -172,7 +175,7 @@ static int get_blobs(struct pull *p, struct err *e)
 		return err_set(e, -EINVAL, "the image has more than %d layers", LAYERS_MAX);
 	for (size_t i = 0; rc == 0 && i < json_array_size(layers); i++)
 		rc = get_part(p, json_array_get(layers, i), false, e);
-	layers_trim();
+	layers_trim(p->is_encrypted_node);
 	return rc;
 }
 
@@ -213,9 +216,9 @@ static int build_root(struct err *e)
 	return rc < 0 ? err_wrap(e, rc, "cannot unpack the image") : 0;
 }
 
-int pull_run(const struct worker *w, const struct build_spec *spec, struct err *e)
+int pull_run(const struct worker *w, const struct build_spec *spec, bool is_encrypted_node, struct err *e)
 {
-	struct pull p = {.fetch = {.worker = w, .spec = spec}};
+	struct pull p = {.fetch = {.worker = w, .spec = spec}, .is_encrypted_node = is_encrypted_node};
 	int rc;
 
 	if (!image_reference_parse(spec->url, &p.image))
@@ -232,6 +235,8 @@ int pull_run(const struct worker *w, const struct build_spec *spec, struct err *
 		rc = build_common_parts(e);
 	if (rc == 0)
 		rc = get_blobs(&p, e);
+	if (rc == 0 && is_encrypted_node)
+		rc = file_replace(SPOOL, "", 0, 0600, e);
 	buf_free(&p.authorization);
 	return rc < 0 ? rc : build_root(e);
 }

@@ -70,19 +70,23 @@ static int enter_directory(struct err *e)
 static int run(const struct worker *w, struct err *e)
 {
 	struct build_spec spec;
+	bool has_grant;
 	size_t used;
 
 	if (message_decode(&build_spec_type, w->request.spec.p, w->request.spec.n, &spec, &used) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
 	if (enter_directory(e) < 0)
 		return -EIO;
-	if (w->request.spec.n - used == sizeof(struct data_grant))
+	has_grant = w->request.spec.n - used == sizeof(struct data_grant);
+	if (strcmp(w->request.kind, JOB_PULL) == 0)
+		return pull_run(w, &spec, has_grant, e);
+	if (has_grant)
 		data_grant_use((const struct data_grant *)(w->request.spec.p + used));
 	if (strcmp(w->request.kind, JOB_CATALOG) == 0)
 		return catalog_run(w, &spec, e);
 	if (strcmp(w->request.kind, JOB_CONVERT) == 0)
 		return convert_run(e);
-	return (strcmp(w->request.kind, JOB_PULL) == 0 ? pull_run : import_run)(w, &spec, e);
+	return import_run(w, &spec, e);
 }
 
 const struct worker_task builds_tasks[] = {

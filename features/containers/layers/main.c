@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * usage: kedge-layers [--data] OUTPUT SEED-DIRECTORY LAYER... */
+ * usage: kedge-layers [--data] OUTPUT SEED-DIRECTORY LAYER...
+ * A caller that has created the file layers.spool also removes it. */
 #include "features/containers/layers/layers.h"
 
 #include <errno.h>
@@ -29,8 +30,8 @@ int main(int argc, char **argv)
 	argv += t.is_data;
 	if (argc < 3)
 		layers_fail("usage", "kedge-layers [--data] OUTPUT SEED-DIRECTORY LAYER...");
-	t.spool = fopen(SPOOL, "w+xe");
-	if (!t.spool || unlink(SPOOL) < 0)
+	t.spool = fopen(SPOOL, "r+e");
+	if (!t.spool && (!(t.spool = fopen(SPOOL, "w+xe")) || unlink(SPOOL) < 0))
 		layers_fail(SPOOL, strerror(errno));
 	for (int i = 3; i < argc; i++, t.layer++)
 		layers_read(&t, argv[i]);

@@ -13,12 +13,15 @@ from typing import Any
 
 import harness
 import appliances
+import disks
 import encrypted
 import key_servers
 import reflinks
+import registry
 import stand_in
 import storage_key
 import test_backups
+import test_builds
 import test_uploads
 import volume_content
 import web
@@ -172,6 +175,47 @@ class Ways(Case):
         c.wait_for(lambda: encrypted.status(c)["nodes"]["n3"].get("unencrypted"), 90, "n3 has examined its files")
         c.wait_for(c.has_room, 60, "its engine is connected")
         self.assert_image("kept", self.content, "n3")
+
+
+class Pulls(Case):
+    step_needs = ("container-kernel",)
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        site = type("Site", (volume_content.OwnDevices, registry.Builder, harness.NoGuests), {})
+        c = cls.cluster = site(1, name=cls.__name__)
+        c.registry.close()
+        cls.enterClassContext(encrypted.enable(c, new_volumes=None))
+        c.wait_for(c.has_room, 60, "the engine is connected")
+
+    def test_a_private_image_is_overwritten(self) -> None:
+        """Its manifest lists the layer twice."""
+        c, layer, api = self.c, registry.layer({"secret": content_of("private")}), web.client(self.c)
+        hub = test_builds.TokenRegistry(layer, layer, Env=[volume_content.marker_of("private").decode()])
+        server = self.enterContext(stand_in.Server(hub, c.ca, c.root + "/registry/key.pem"))
+        c.apply(1, text_of({"kind": "secret", "name": "hub", "value": "s3cret"}, test_builds.Builds.login(server)))
+        request = {"documents": [test_builds.Builds.container("app", server)]}
+        c.wait_for(lambda: api.once("POST", "/v1/apply", request).status == 200, 120, "it is pulled", poll=0.5)
+        volume = c.kedge(1, "volume", "ls")["volumes"][0]["name"]
+        c.wait_for(lambda: not disks.volume(c, 1, volume)["filling"], 60, "the volume is filled", poll=0.5)
+        images = pathlib.Path(c.node(1).dir, "images")
+        c.wait_for(lambda: not [*images.glob("*.download"), *images.glob("*.plain")], 60, "the files are removed")
+        self.assertEqual(on_devices(c, "private"), [])
+        (root,) = (image["name"] for image in c.kedge(1, "image", "ls")["images"] if image["name"].endswith("-root"))
+        c.command(1, "volume", "create", "copy", "size=32MiB", "image=" + root, "replicas=1")
+        with exported(c, "copy") as uri:
+            self.assertTrue(content_of("private")[:4096] in volume_content.read(uri))
+
+    def test_the_plain_files_that_a_crash_leaves_are_overwritten(self) -> None:
+        c, images = self.c, pathlib.Path(self.c.node(1).dir, "images")
+        c.kill_node(1)
+        for name in ("0123456789abcdef.part", "0123456789.download/image/layer"):
+            (images / name).parent.mkdir(parents=True, exist_ok=True)
+            (images / name).write_bytes(content_of("left"))
+        c.start(1)
+        c.wait_for(lambda: not [p for p in images.iterdir() if p.suffix], 60, "the files are removed", poll=0.5)
+        self.assertEqual(on_devices(c, "left"), [])
+        c.wait_for(c.has_room, 60, "the engine is connected")
 
 
 class Backups(Case):
