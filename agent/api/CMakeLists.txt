@@ -9,7 +9,7 @@ kedge_library(api SOURCES
   apply/apply_image.c apply/apply_leftovers.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c
   apply/apply_primary.c apply/apply_project.c apply/apply_read.c apply/apply_request.c apply/apply_result.c apply/apply_spec.c
   apply/apply_taken.c apply/apply_trial.c apply/apply_volume.c apply/apply_wanted.c apply/apply_warnings.c apply/changed_fields.c
-  apply/changed_values.c
+  apply/apply_successor.c apply/changed_values.c
   apply/declared_volumes.c apply/nic_addresses.c apply/nic_index.c apply/replaced_nics.c apply/spec.c apply/static_address.c
   cluster/certs.c cluster/certs_view.c cluster/departure.c cluster/drain.c cluster/join.c cluster/methods_force.c cluster/methods_join.c
   cluster/methods_leave.c cluster/methods_node.c cluster/methods_recover.c cluster/methods_token.c
@@ -22,7 +22,7 @@ kedge_library(api SOURCES
   requests/dry_run.c requests/method_check.c requests/method_table.c requests/methods.c requests/params.c
   requests/principal.c requests/results.c requests/scope.c
   standby/checks.c standby/checks_files.c standby/promise.c standby/routers.c
-  vms/attachments.c vms/firewall.c vms/health_check.c vms/holds.c vms/home.c vms/hotplug.c vms/system_disk.c vms/macs.c vms/migration.c vms/network_view.c vms/networks.c vms/nic_options.c
+  vms/attachments.c vms/firewall.c vms/health_check.c vms/holds.c vms/home.c vms/hotplug.c vms/pause.c vms/system_disk.c vms/macs.c vms/migration.c vms/network_view.c vms/networks.c vms/nic_options.c
   vms/passthrough.c vms/placement.c vms/placement_admission.c vms/platform.c vms/qos.c vms/restart.c vms/screen.c
   vms/shutdown.c vms/start_stamp.c vms/subnets.c
   LINK kedge_devices kedge_image kedge_job kedge_migration kedge_pki kedge_power kedge_resource)

@@ -16,6 +16,7 @@
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/vms/networks.h"
+#include "agent/api/vms/pause.h"
 #include "agent/api/apply/spec.h"
 
 #include "agent/api/objects/vm_nics.h"
@@ -215,7 +216,7 @@ static bool is_same(const struct command_vm_put *a, const struct command_vm_put 
 	       strcmp(a->cmdline, b->cmdline) == 0;
 }
 
-static void add_vm(const struct command_vm_put *v, struct change *c)
+static void add_vm(struct api *api, const struct command_vm_put *v, struct change *c)
 {
 	struct command_vm_put body = *v;
 
@@ -228,6 +229,8 @@ static void add_vm(const struct command_vm_put *v, struct change *c)
 	}
 	message_encode(&command_vm_put_type, &body, &c->bodies);
 	c->n_bodies++;
+	if (v->run && pause_is_marked(api, v->name))
+		pause_end(api, v->name, c);
 }
 
 /* For the admission check at the end of the request. A VM that only changes its project joins other groups. */
@@ -340,7 +343,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 			tell_update(api, doc, &v, &old, a, &report);
 		apply_report(a, &report);
 		if (changed) {
-			add_vm(&v, c);
+			add_vm(api, &v, c);
 			apply_warn(api, doc, &v, a->places.effects);
 		}
 		if (differs)

@@ -30,6 +30,7 @@
 #include "agent/node/links.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/apply/apply_result.h"
+#include "agent/api/vms/pause.h"
 #include "agent/api/vms/system_disk.h"
 #include "agent/api/requests/results.h"
 #include "agent/host/host.h"
@@ -131,6 +132,7 @@ static int vm_want(struct api *api, const struct msgpack_object *params, struct 
 	if (rc < 0)
 		return rc;
 	change_add(c, &command_vm_want_type, &body);
+	pause_end(api, body.name, c);
 	system_disk_add_wish(api, body.name, run, c);
 	return 0;
 }

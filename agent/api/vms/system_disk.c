@@ -89,6 +89,16 @@ const struct store_job *system_disk_find_job(struct api *api, const char *vm)
 	return nullptr;
 }
 
+int system_disk_check_idle(struct api *api, const char *vm, struct err *e)
+{
+	const struct store_job *job = system_disk_find_job(api, vm);
+
+	if (!job)
+		return 0;
+	return err_suggest(e, err_set(e, PROTO_E_CONFLICT, "vm '%s' is getting its new system disk; wait for that", vm),
+			   "job.cancel", job->id, ", or cancel it (kedge job cancel %s)", job->id);
+}
+
 /* ---- the leader's steps ---- */
 
 struct step {

@@ -20,6 +20,8 @@ void system_disk_set_aside(const struct store_volume *old, struct change *c);
 void system_disk_add_job(const struct store_volume *old, const char *image, bool starts, struct change *c);
 /* The active job of @vm, or NULL. */
 const struct store_job *system_disk_find_job(struct api *api, const char *vm);
+/* Refuse while @vm has one, which would start it again after a stop that is not a request for the VM itself. */
+[[nodiscard]] int system_disk_check_idle(struct api *api, const char *vm, struct err *e);
 /* If @job is such a job and has stopped its VM, add the start of that. */
 void system_disk_add_resumption(struct api *api, const struct store_job *job, struct change *c);
 /* If @vm has such a job, make that leave it running or stopped, as a user has now asked with @run. */

@@ -11,6 +11,7 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/readiness.h"
+#include "agent/api/vms/pause.h"
 #include "agent/node/placement.h"
 #include "proto/effects.h"
 
@@ -102,8 +103,7 @@ static bool restart_changed(const struct update *u)
 	}
 	if (waiting.len > 0)
 		effect_add(&u->request->effects, EFFECT_RESTART, "stack", u->stack,
-			   "has changes that wait for a restart of %.*s: import it with --restart", (int)waiting.len,
-			   (const char *)waiting.data);
+			   "has changes that wait for a restart of %.*s", (int)waiting.len, (const char *)waiting.data);
 	buf_free(&waiting);
 	return has_any;
 }
@@ -135,6 +135,7 @@ static void start_stopped(const struct update *u)
 			continue;
 		text_fit(want.name, sizeof want.name, m->name);
 		change_add(u->change, &command_vm_want_type, &want);
+		pause_end(u->api, m->name, u->change);
 		propose_start(u, m->name);
 		effect_add(&u->request->effects, EFFECT_START, "vm", m->name, "%s",
 			   stack_vm_has_completed(m) ? "runs again, after the services that it depends on"

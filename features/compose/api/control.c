@@ -5,6 +5,7 @@
 
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/jobs.h"
+#include "agent/api/vms/pause.h"
 #include "agent/api/vms/placement.h"
 #include "base/codec.h"
 #include "features/backup/api/backups.h"
@@ -46,7 +47,8 @@ static bool is_awaited(const struct stack_vms *s, size_t i, const char *target, 
 	return awaited[i];
 }
 
-static int plan_start(struct api *api, const struct stack_vms *s, const char *target, struct change *c, struct err *e)
+static int plan_start(struct api *api, const struct stack_vms *s, const char *target, bool only_paused,
+		      struct change *c, struct err *e)
 {
 	struct vm_proposal *proposals = xcalloc(s->n, sizeof *proposals);
 	struct start started = {.names = xcalloc(s->n, sizeof *started.names)};
@@ -56,17 +58,19 @@ static int plan_start(struct api *api, const struct stack_vms *s, const char *ta
 	int rc;
 
 	for (size_t i = s->n; i-- > 0;)
-		awaited[i] = !target[0] || is_awaited(s, i, target, awaited);
+		awaited[i] = only_paused ? pause_is_marked(api, s->v[i].name)
+					 : !target[0] || is_awaited(s, i, target, awaited);
 	for (const struct stack_vm *m = s->v; m < s->v + s->n; m++) {
 		struct command_vm_want want = {.run = true};
 
-		if (!awaited[m - s->v] || stack_vm_has_completed(m) || stack_vm_is_disabled(m) ||
+		if (!awaited[m - s->v] || (!only_paused && (stack_vm_has_completed(m) || stack_vm_is_disabled(m))) ||
 		    (target[0] && m->vm->spec.run))
 			continue;
 		started.names[started.n++] = m->name;
 		n += node_propose_start(api->node, m->name, &proposals[n]);
 		text_fit(want.name, sizeof want.name, m->name);
 		change_add(c, &command_vm_want_type, &want);
+		pause_end(api, m->name, c);
 		if (!m->vm->spec.run)
 			effect_add(c->effects, EFFECT_START, "vm", m->name, "is started");
 	}
@@ -82,32 +86,57 @@ static int plan_start(struct api *api, const struct stack_vms *s, const char *ta
 
 int method_stack_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
+	bool only_paused = stack_flag(params, "paused");
 	char target[NAME_BYTES_MAX];
 	struct stack_vms s;
 	int rc = stack_members_open(api, params, VERB_OPERATE, &s, e);
 
-	if (rc == 0)
+	if (rc == 0 && !only_paused)
 		rc = stack_check_idle(api, s.v->stack, s.v->project, PROTO_E_CONFLICT, e);
 	if (rc == 0)
-		rc = plan_start(api, &s, stack_text(params, "before", target), c, e);
+		rc = plan_start(api, &s, stack_text(params, "before", target), only_paused, c, e);
 	stack_members_free(&s);
 	return rc;
 }
 
 /* ---- stopping ---- */
 
+static int plan_pause(struct api *api, const struct stack_vms *s, const char *vm, struct change *c, struct err *e)
+{
+	for (const struct stack_vm *m = s->v; m < s->v + s->n; m++)
+		if (strcmp(m->name, vm) == 0) {
+			pause_begin(api, m->vm, c);
+			if (m->vm->spec.run)
+				effect_add(c->effects, EFFECT_STOP, "vm", vm, "is shut down");
+			return 0;
+		}
+	return err_set(e, PROTO_E_NOT_FOUND, "stack '%s' has no such VM", s->v->stack);
+}
+
+/* The job skips stopped VMs, so what a failed rollback has paused becomes stopped here. */
+static int plan_stop(struct api *api, const struct stack_vms *s, struct command_job_create *job, struct change *c,
+		     struct err *e)
+{
+	for (size_t i = s->n; i-- > 0;)
+		if (s->v[i].vm->spec.run)
+			effect_add(c->effects, EFFECT_STOP, "vm", s->v[i].name, "is shut down");
+		else
+			pause_end(api, s->v[i].name, c);
+	return stack_check_disks(api, s, e) < 0 ? e->code : stack_job_create(api, job, s->v->project, nullptr, c, e);
+}
+
 int method_stack_stop(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_job_create job = {.kind = STACK_JOB_STOP, .summary = "shut the services down in order"};
+	char vm[NAME_BYTES_MAX];
 	struct stack_vms s;
 	int rc = stack_members_open(api, params, VERB_OPERATE, &s, e);
 
 	(void)stack_text(params, "name", job.object);
-	if (rc == 0 && !stack_job_is_repeated(api, params, job.id))
-		rc = stack_job_create(api, &job, s.v->project, nullptr, c, e);
-	for (size_t i = s.n; i-- > 0;)
-		if (s.v[i].vm->spec.run)
-			effect_add(c->effects, EFFECT_STOP, "vm", s.v[i].name, "is shut down");
+	if (rc == 0 && unpack_key(params, "pause"))
+		rc = plan_pause(api, &s, stack_text(params, "pause", vm), c, e);
+	else if (rc == 0 && !stack_job_is_repeated(api, params, job.id))
+		rc = plan_stop(api, &s, &job, c, e);
 	result_encode(&job_id_result, &(struct job_reference){job.id}, &c->result);
 	stack_members_free(&s);
 	return rc;

@@ -16,6 +16,14 @@ static const struct param params_stack_drill[] = {STACK_PARAM, TARGET_PARAM, {0}
 static const struct param params_stack_start[] = {
 	STACK_PARAM,
 	{"before", PARAM_STRING, .help = "start only what this VM of the stack depends on"},
+	{"paused", PARAM_BOOLEAN, .help = "the last step of a rollback: start only what rollbacks have stopped"},
+	{0},
+};
+
+static const struct param params_stack_stop[] = {
+	STACK_GATED_PARAM,
+	{"pause", PARAM_STRING,
+	 .help = "a step of a rollback: stop only this VM, without a job, until a rollback ends"},
 	{0},
 };
 
@@ -56,7 +64,7 @@ static const struct method methods[] = {
 	 .read = method_stack_inventory, .scope = SCOPE_FILTERED, .result = &stack_inventory_result,
 	 .summary = "Read what a conversion must know of a stack"},
 	{STACK_CHANGE(start, VERB_OPERATE, params_stack_start, "Start a stack in order"), .result = &stack_start_result},
-	{STACK_CHANGE(stop, VERB_OPERATE, params_stack, "Stop a stack in reverse order"), .result = &job_id_result},
+	{STACK_CHANGE(stop, VERB_OPERATE, params_stack_stop, "Stop a stack in reverse order"), .result = &job_id_result},
 	{STACK_CHANGE(backup, VERB_OPERATE, params_stack_backup, "Back up a stack, or take snapshots of it"),
 	 .result = &stack_backup_result},
 	{STACK_CHANGE(drill, VERB_OPERATE, params_stack_drill, "Test a stack's restore in isolation"),

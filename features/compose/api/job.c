@@ -94,6 +94,14 @@ int stack_job_request(struct stack_job *j, const char *method, const struct arg 
 	return rc;
 }
 
+static int stop_vm(struct stack_job *j, const char *vm, struct err *e)
+{
+	if (strcmp(j->attempt->job.kind, STACK_JOB_ROLLBACK) != 0)
+		return stack_job_request(j, "vm.stop", ARGS(ARG_STR("name", vm), ARG_NEW_SESSION), nullptr, e);
+	return stack_job_request(j, "stack.stop",
+				 ARGS(ARG_STR("name", j->stack), ARG_STR("pause", vm), ARG_NEW_SESSION), nullptr, e);
+}
+
 int stack_job_stop_vms(struct stack_job *j, struct err *e)
 {
 	const struct msgpack_object *result;
@@ -110,11 +118,7 @@ int stack_job_stop_vms(struct stack_job *j, struct err *e)
 		if (n == 0)
 			break;
 		vm = unpack_at(vms, n - 1);
-		rc = stack_flag(vm, "run")
-			     ? stack_job_request(j, "vm.stop",
-						 ARGS(ARG_STR("name", stack_text(vm, "name", name)), ARG_NEW_SESSION),
-						 nullptr, e)
-			     : stack_job_rest(j, e);
+		rc = stack_flag(vm, "run") ? stop_vm(j, stack_text(vm, "name", name), e) : stack_job_rest(j, e);
 		if (rc < 0)
 			break;
 	}

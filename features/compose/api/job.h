@@ -42,7 +42,7 @@ bool stack_job_is_repeated(struct api *api, const struct msgpack_object *params,
 				    const struct msgpack_object **ret_result, struct err *e);
 /* Sleeps between two looks at the state. */
 [[nodiscard]] int stack_job_rest(const struct stack_job *j, struct err *e);
-/* Shuts the VMs down, each before those that it depends on. */
+/* Shuts the VMs down, each before those that it depends on. A rollback only pauses them. */
 [[nodiscard]] int stack_job_stop_vms(struct stack_job *j, struct err *e);
 
 #endif

@@ -3,6 +3,7 @@
 #include "features/compose/api/stacks.h"
 
 #include "agent/api/requests/scope.h"
+#include "agent/api/vms/system_disk.h"
 #include "agent/job/job.h"
 #include "agent/node/placement.h"
 #include "features/backup/backup.h"
@@ -197,4 +198,12 @@ int stack_check_idle(struct api *api, const char *stack, const char *project, in
 		return 0;
 	return err_suggest(e, err_set(e, code, "stack '%s' is busy with the job %s; wait for it", stack, job->kind),
 			   "job.cancel", job->id, ", or cancel it (kedge job cancel %s)", job->id);
+}
+
+int stack_check_disks(struct api *api, const struct stack_vms *s, struct err *e)
+{
+	for (size_t i = 0; i < s->n; i++)
+		if (system_disk_check_idle(api, s->v[i].name, e) < 0)
+			return e->code;
+	return 0;
 }

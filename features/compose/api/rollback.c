@@ -3,17 +3,20 @@
  *
  * 1. The node that was asked finds and checks the point of each VM, which reads repositories and may take long. It
  *    then repeats the request with these `points`. So a missing point is refused before anything stops.
- * 2. The leader creates a job whose spec has the points, and says which VMs were running.
- * 3. The job stops the stack, rolls each VM back in a job of its own, and starts those VMs again. The ID of each inner
- *    job follows from the outer one's, so a later attempt finds it instead of rolling back twice.
+ * 2. The leader creates a job whose spec has the points.
+ * 3. The job pauses the running VMs (agent/api/vms/pause.h), rolls each VM back in a job of its own, and starts those
+ *    that are still paused. The ID of each inner job follows from the outer one's, so a later attempt finds it
+ *    instead of rolling back twice.
  *
- * After a failure the stack stays stopped, because its VMs may hold different times. */
+ * After a failure the stack stays stopped, because its VMs may hold different times. The next rollback ends the pause.
+ */
 #include "features/compose/api/job.h"
 
 #include "agent/api/apply/apply.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/jobs.h"
 #include "agent/api/requests/ctl_internal.h"
+#include "agent/api/vms/pause.h"
 #include "base/codec.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/backup.h"
@@ -188,14 +191,6 @@ static int check_point(struct api *api, const struct stack_vm *m, const struct m
 	return rc;
 }
 
-/* A rollback that has failed has left the stack stopped, so its repetition starts all services. */
-static bool resumes(struct api *api, const struct stack_vms *s)
-{
-	const struct store_job *last = stack_latest_job(api, s->v->stack, s->v->project);
-
-	return last && strcmp(last->kind, STACK_JOB_ROLLBACK) == 0 && last->state != JOB_SUCCEEDED;
-}
-
 static int plan_rollback(struct api *api, const struct msgpack_object *params, const struct stack_vms *s,
 			 struct command_job_create *job, struct change *c, struct err *e)
 {
@@ -203,20 +198,21 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, c
 	char text[NAME_BYTES_MAX];
 	struct buf points = {0};
 	struct pack p = {.out = &points};
-	int rc = 0;
+	int rc = stack_check_disks(api, s, e);
 
 	pack_array(&p);
 	for (const struct stack_vm *m = s->v; rc == 0 && m < s->v + s->n; m++) {
 		const struct msgpack_object *point = unpack_at(unpack_key(params, "points"), (size_t)(m - s->v));
-		bool runs =
-			m->vm->spec.run || (resumes(api, s) && !stack_vm_has_completed(m) && !stack_vm_is_disabled(m));
 
 		rc = check_point(api, m, point, e);
 		pack_map(&p);
-		call_pack(&p, ARGS(ARG_STR("vm", m->name), POINT_ARGS(point), ARG_IF(runs, ARG_BOOL("runs", true))));
+		call_pack(&p, ARGS(ARG_STR("vm", m->name), POINT_ARGS(point)));
 		pack_end(&p);
 		if (m->vm->spec.run)
 			effect_add(c->effects, EFFECT_RESTART, "vm", m->name, "is shut down and started again");
+		else if (pause_is_marked(api, m->name))
+			effect_add(c->effects, EFFECT_START, "vm", m->name,
+				   "is started; an earlier rollback has stopped it");
 		effect_add(c->effects, loses ? EFFECT_ERASE : EFFECT_REPLACE, "vm", m->name,
 			   "has its disks returned to %s; their content is %s",
 			   text_line((char *)stack_text(point, "time", text)), loses ? "lost" : "saved first");
@@ -290,7 +286,6 @@ static int await_inner_job(struct stack_job *j, size_t i, struct err *e)
 static int roll_back(struct stack_job *j, struct err *e)
 {
 	const struct msgpack_object *points = unpack_key(j->spec, "points"), *point, *first;
-	char vm[NAME_BYTES_MAX];
 	int rc = read_inner_job(j, 0, &first, e);
 
 	if (rc == PROTO_E_NOT_FOUND) /* else an earlier attempt has stopped the stack, and may have started it again */
@@ -303,12 +298,9 @@ static int roll_back(struct stack_job *j, struct err *e)
 		rc = await_inner_job(j, i, e);
 	if (rc < 0)
 		return err_wrap(e, rc, "the stack stays stopped; repeat the rollback");
-	for (size_t i = 0; rc == 0 && (point = unpack_at(points, i)); i++)
-		if (stack_flag(point, "runs"))
-			rc = stack_job_request(
-				j, "vm.start",
-				ARGS(ARG_STR("name", stack_text(point, "vm", vm)), session_of(j, "start", i)), nullptr,
-				e);
+	rc = stack_job_request(j, "stack.start",
+			       ARGS(ARG_STR("name", j->stack), ARG_BOOL("paused", true), session_of(j, "start", 0)),
+			       nullptr, e);
 	return rc < 0 ? err_wrap(e, rc, "rolled back, but not started (kedge stack start %s)", j->stack) : 0;
 }
 

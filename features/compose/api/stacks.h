@@ -61,6 +61,8 @@ void stack_list_objects(struct api *api, const struct principal *who, const char
 const struct store_job *stack_latest_job(struct api *api, const char *stack, const char *project);
 /* Fails with @code while such a job is active. */
 [[nodiscard]] int stack_check_idle(struct api *api, const char *stack, const char *project, int code, struct err *e);
+/* Fails while the cluster replaces the system disk of one of the VMs. */
+[[nodiscard]] int stack_check_disks(struct api *api, const struct stack_vms *s, struct err *e);
 
 static inline bool stack_flag(const struct msgpack_object *map, const char *key)
 {

@@ -166,7 +166,7 @@ static bool ask_for_restart(const struct compose *c, const struct args *args)
 	char text[ANSWER_BYTES_MAX];
 
 	if (waiting)
-		(void)fprintf(stderr, "Stack %s %s. Restart them now?\n", c->name,
+		(void)fprintf(stderr, "Stack %s %s. Restart now?\n", c->name,
 			      text_of(waiting, "text", text, sizeof text));
 	rpc_free(&plan);
 	return !waiting || confirmed(args, "yes");
@@ -181,6 +181,8 @@ int stack_apply(const struct compose *c, const struct args *args, struct err *e)
 
 	if (rc == 0 && restarts)
 		rc = follow_services(c, args, answer.result, e);
+	else if (rc == 0 && find_item(answer.result, "effects", "stack", c->name, "effect", "restart"))
+		(void)fprintf(stderr, "To restart these services in order, import the stack with --restart.\n");
 	rpc_free(&answer);
 	return rc;
 }

@@ -7,6 +7,7 @@
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/jobs.h"
 #include "agent/api/alerts/troubles.h"
+#include "agent/api/vms/system_disk.h"
 #include "features/backup/api/feature.h"
 #include "features/second_site/api/site_lag.h"
 #include "features/second_site/api/site_objects.h"
@@ -304,6 +305,9 @@ static int check_members(struct api *api, const struct recovery_plan_spec *plan,
 
 		site_view_of(api->store, api->node, plan, i, &v);
 		if (site_check_action(&v, &first, e) < 0)
+			return e->code;
+		if (first.site_action == SITE_HAND_OVER && !site_is_volume(v.row.vm) &&
+		    system_disk_check_idle(api, v.name, e) < 0)
 			return e->code;
 		add_effects(api, &v, &first, effects);
 		add_hindrance(api, &v, &first, effects);

@@ -6,7 +6,9 @@ import itertools
 import os
 import pathlib
 import signal
+import tempfile
 import unittest
+import uuid
 from typing import Any
 
 import harness
@@ -31,7 +33,7 @@ class SystemDisk(unittest.TestCase):
 
     def put(self, name: str, image: str, **fields: Any) -> Any:
         document = stand_ins.vm(name, disks=[stand_ins.disk("root", image=image, labels={"a": "b"})],
-                                **{"shutdown-timeout": "1s", **fields})
+                                labels={"compose-stack": name}, **{"shutdown-timeout": "1s", **fields})
         return stand_ins.call(self.c.node(self.c.leader()), "resource.apply", documents=[document],
                               system_disks="keep", session=next(self.sessions), num=1)
 
@@ -89,6 +91,17 @@ class SystemDisk(unittest.TestCase):
         self.await_state("e", "succeeded", "stopped")
         self.assertEqual(self.c.vm(None, "e")["want"], "stopped")
         self.assertEqual(self.disks("e"), {"e.root": "v2", "e.root-v1": None})
+
+    def test_a_stop_that_the_job_would_undo_is_refused(self) -> None:
+        guest = self.hold("f")
+        self.c.apply(None, stand_ins.text_of(
+            {"kind": "backup-target", "name": "nas", "type": "directory", "path": tempfile.mkdtemp(dir=self.c.root)},
+            {"kind": "recovery-plan", "name": "f", "target": "nas", "peer": str(uuid.uuid4()), "vms": ["f"]}))
+        for command in ("stack", "stop", "f"), ("site", "handover", "f", "--yes"):
+            self.assertIn("is getting its new system disk", self.c.command(None, *command, check=False).stderr)
+        os.kill(guest.pid, signal.SIGKILL)
+        self.c.command(None, "recovery-plan", "rm", "f", "--yes")
+        self.await_state("f", "succeeded")
 
     def test_a_cancelled_or_failed_job_leaves_the_old_disk_running(self) -> None:
         guest = self.hold("c")

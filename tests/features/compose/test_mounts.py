@@ -31,7 +31,7 @@ class Mounts(stacks.Stacks):
         self.assertIn("Read-only", self.shell("touch /etc/app.conf 2>&1 || true"))
         self.run_kedge("vm", "set", self.vm, "protect=true")
         describe("tuesday")
-        self.assertIn("wait for a restart of order-db, order-app:", self.load())
+        self.assertIn("wait for a restart of order-db, order-app", self.load())
         self.c.wait_for(lambda: "files" in self.pending() and self.pending("order-db") == "secrets", 60, "both wait")
         self.c.wait_for(lambda: sum("-files-" in name for name in self.names("volume") + self.names("image")) == 1,
                         180, "only the new files are left", poll=1)
@@ -50,7 +50,7 @@ class Mounts(stacks.Stacks):
         os.write(ours, b"yes\n")
         subprocess.run([harness.BUILD + "/kedge", "import", str(self.directory), "--dir", self.c.node(1).dir],
                        stdin=theirs, stdout=subprocess.DEVNULL, stderr=theirs, timeout=600, check=True)
-        self.assertIn(b"wait for a restart of order-app:", os.read(ours, 65536))
+        self.assertIn(b"wait for a restart of order-app. Restart now?", os.read(ours, 65536))
         self.assertEqual(self.shell("cat /etc/app.conf"), "asked")
 
     def test_conflicts_updates_and_a_rollback(self):

@@ -3,6 +3,8 @@
 """The cluster operates and updates a stack without its client. The guests are stand-ins."""
 import itertools
 import json
+import os
+import signal
 import socket
 
 import harness
@@ -111,6 +113,62 @@ class Operations(harness.ClusterCase):
         inner = [j for j in self.c.kedge(None, "job", "ls")["jobs"] if j["kind"] == "backup-rollback"]
         self.assertEqual(sorted(j["object"] for j in inner), sorted(ORDER))
         self.assertEqual({j["actor"] for j in inner}, {self.job(job)["actor"]})
+
+
+class Wishes(harness.ClusterCase):
+    """A job keeps what users have asked of single VMs. The guests have no operating system, and ignore a shutdown."""
+
+    slow = True
+    nodes = 1
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.c.wait_for(self.c.has_room, 60, "the node has reported its disks")
+        self.c.apply(1, text_of(*documents(**{"shutdown-timeout": "10m"})), True, "--wait")
+        self.c.command(1, "stack", "snapshot", "shop", "good", "--crash-consistent", timeout=120)
+
+    def wants(self) -> list[str]:
+        return [self.c.vm(1, name)["want"] for name in ORDER]
+
+    def begin_rollback(self) -> str:
+        return str(stand_ins.call(self.c.node(1), "stack.rollback", name="shop", at="good", session=next(SESSIONS),
+                                  num=1)["id"])
+
+    def await_pause(self, name: str) -> None:
+        self.c.wait_for(lambda: self.c.vm(1, name)["want"] == "stopped", 60, "the job stops " + name)
+
+    def end_guest(self, name: str) -> None:
+        self.await_pause(name)
+        for guest in self.c.qemus(name):
+            os.kill(guest.pid, signal.SIGKILL)
+        self.c.wait_for(lambda: self.c.vm(1, name)["state"] == "stopped", 60, name + " has stopped")
+
+    def await_success(self, job: str) -> None:
+        self.assertEqual(self.c.wait_for(
+            lambda: {self.c.kedge(1, "job", "show", job)["job"]["state"]} - {"pending", "running"}, 120,
+            "the job ends"), {"succeeded"})
+
+    def test_a_rollback_starts_only_what_rollbacks_have_stopped(self) -> None:
+        self.c.command(1, "vm", "kill", "shop-web", "--wait")
+        job = self.begin_rollback()
+        self.end_guest("shop-app")
+        self.await_pause("shop-db")
+        self.c.command(1, "job", "cancel", job)
+        self.end_guest("shop-db")
+        plan = effects(self.c.kedge(1, "stack", "rollback", "shop", "good", "--dry-run"))
+        self.assertEqual({name for effect, name in plan if effect == "start"}, {"shop-db", "shop-app"})
+        self.await_success(self.begin_rollback())
+        self.assertEqual(self.wants(), ["running", "running", "stopped"])
+
+        self.c.command(1, "stack", "start", "shop")
+        job = self.begin_rollback()
+        self.end_guest("shop-web")
+        self.await_pause("shop-app")
+        self.c.command(1, "vm", "stop", "shop-web", "shop-db")  # after and before their turns
+        self.end_guest("shop-app")
+        self.end_guest("shop-db")
+        self.await_success(job)
+        self.assertEqual(self.wants(), ["stopped", "running", "stopped"])
 
 
 class Member(harness.ClusterCase):
