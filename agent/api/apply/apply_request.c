@@ -3,6 +3,7 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_leftovers.h"
 #include "agent/api/apply/apply_networks.h"
+#include "agent/api/apply/apply_successor.h"
 #include "agent/api/apply/changed_fields.h"
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/objects/effects.h"
@@ -295,6 +296,8 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 
 	if (!unpack_is_array(documents) || n == 0 || n > APPLY_DOCUMENTS_MAX)
 		return err_set(e, PROTO_E_INVALID, "apply: expected 1 to %d documents", APPLY_DOCUMENTS_MAX);
+	if (unpack_key(params, "replaces"))
+		return apply_check_successor(api, params, c, e);
 	if (!c->applying && !begin_delegate(api, params, c))
 		rc = begin(api, params, c, e);
 	if (c->applying->delegate.step)

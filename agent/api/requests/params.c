@@ -159,6 +159,9 @@ const struct param params_apply[] = {
 	{"files", PARAM_OBJECT,
 	 .help = "cloud-init files and the mounted files of containers, by path: a text, or {content, mode, uid, gid}"},
 	{"prefetch", PARAM_BOOLEAN, .help = "with dry_run: download the images, and respond with not-yet until then"},
+	{"replaces", PARAM_OBJECT,
+	 .help = "with dry_run: only check that the one document could be created once the object {name} of its kind "
+		 "and its {erased_volumes} are deleted; {reuse_disks}: as leftover_disks reuse"},
 	{"system_disks", PARAM_STRING,
 	 .help = "replace a first disk whose image differs; keep: keep all earlier ones; replace: only the last"},
 	{"leftover_disks", PARAM_STRING, .level = FEATURE_SERVER_RULES,

@@ -110,6 +110,13 @@ func (c *client) rehearse(p *applyParams) error {
 	return err
 }
 
+// level returns the cluster feature level.
+func (c *client) level() (int, error) {
+	var status struct{ Level int }
+	err := c.Post("/v1/rpc/status", object{"level_only": true}, &status)
+	return status.Level, err
+}
+
 // call invokes a method whose only parameter is a name.
 func (c *client) call(method, name string) error {
 	return c.Post("/v1/rpc/"+method, object{"name": name}, nil)

@@ -19,6 +19,7 @@ type applyParams struct {
 	Prefetch      bool              `json:"prefetch,omitempty"`
 	SystemDisks   string            `json:"system_disks,omitempty"`
 	LeftoverDisks string            `json:"leftover_disks,omitempty"`
+	Replaces      *predecessor      `json:"replaces,omitempty"`
 }
 
 func (f *field) fromDocument(value any) any {

@@ -17,8 +17,6 @@ type hooks interface {
 	apply(c *client, ch *change, p *applyParams) (applyResult, error)
 	// awaitReady waits until dependent resources can use the object.
 	awaitReady(c *client, ch *change) error
-	// checkSuccessor returns an error if the creation next would fail after the deletion ch.
-	checkSuccessor(c *client, ch, next *change, current *resource) error
 	delete(c *client, ch *change, current *resource) error
 }
 
@@ -47,10 +45,6 @@ func (defaultHooks) awaitReady(*client, *change) error             { return nil 
 
 func (defaultHooks) apply(c *client, _ *change, p *applyParams) (applyResult, error) {
 	return c.apply(p)
-}
-
-func (defaultHooks) checkSuccessor(c *client, ch, next *change, current *resource) error {
-	return ch.checkTwin(c, next, current)
 }
 
 func (defaultHooks) delete(c *client, ch *change, current *resource) error {

@@ -11,11 +11,9 @@ package main
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
-	"strings"
+	"net/http"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 
@@ -65,12 +63,35 @@ func (ch *change) checkSuccessor(c *client, config object, current *resource) er
 	if ch.prior["delete_disks"] == true && next.planned["delete_disks"] != true {
 		return errors.New("delete_disks is still in effect; apply delete_disks = false before the replacement")
 	}
-	if next.name() != ch.name() {
-		if err := c.checkFree(ch.kind.plural(), next.name()); err != nil {
-			return err
+	err := c.rehearse(ch.successorParams(c, next))
+	// Terraform deletes an object before it creates the successor of one that it refers to.
+	if lacksObject(err) && !ch.kind.holdsData() && !next.omitsStoredSecret(current) {
+		return nil
+	} else if rest.StatusOf(err) == http.StatusBadRequest && refusedField(err) == "" {
+		if level, failure := c.level(); failure == nil && level < leftoverDisksLevel {
+			return fmt.Errorf("%w (the check needs Kedge 0.13 on all nodes)", err)
 		}
 	}
-	return ch.kind.hooks.checkSuccessor(c, ch, next, current)
+	return err
+}
+
+// predecessor is the parameter replaces of a dry run.
+type predecessor struct {
+	Name          string   `json:"name"`
+	ErasedVolumes []string `json:"erased_volumes,omitempty"`
+	ReuseDisks    bool     `json:"reuse_disks,omitempty"`
+}
+
+// successorParams returns the creation next as the successor of the deletion ch.
+func (ch *change) successorParams(c *client, next *change) *applyParams {
+	p := next.params(nil)
+	next.addDefaultProject(c, p)
+	p.Preconditions = nil
+	p.Replaces = &predecessor{Name: ch.name(), ReuseDisks: next.planned["reuse_disks"] == true}
+	if ch.prior["delete_disks"] == true {
+		p.Replaces.ErasedVolumes = ownVolumes(ch.prior)
+	}
+	return p
 }
 
 func (f *field) holdsKept(value any) bool {
@@ -82,47 +103,6 @@ func (f *field) holdsKept(value any) bool {
 	return found
 }
 
-func trialName() string { return "trial-" + strings.ToLower(rand.Text()[:6]) }
-
-// rehearseAs tries the creation that ch plans, under another name.
-func (ch *change) rehearseAs(c *client, name string) error {
-	twin := change{kind: ch.kind, config: ch.config, planned: maps.Clone(ch.planned)}
-	twin.planned["name"] = name
-	p := twin.params(nil)
-	twin.addDefaultProject(c, p)
-	return c.rehearse(p)
-}
-
-// updateOf returns the definition that ch plans as an update of current.
-func (ch *change) updateOf(current *resource) *applyParams {
-	update := change{kind: ch.kind, config: ch.config, planned: maps.Clone(ch.planned)}
-	update.planned["name"] = current.Name
-	return update.params(current)
-}
-
-// twinName returns a free name under which next can be tried while the object still exists.
-func (ch *change) twinName(next *change) string {
-	if next.name() == ch.name() {
-		return trialName()
-	}
-	return next.name()
-}
-
-// checkTwin tries the successor next to the object. If the two conflict, as in an address, an update can prove the
-// definition instead. That does not hold for data, because an update creates no volumes.
-func (ch *change) checkTwin(c *client, next *change, current *resource) error {
-	err := next.rehearseAs(c, ch.twinName(next))
-	switch {
-	case err == nil || rest.IsTransient(err) || ch.kind.holdsData() || next.omitsStoredSecret(current):
-		return err
-	case lacksObject(err):
-		return nil // Terraform deletes an object before it creates the successor of one that it refers to
-	case next.name() != ch.name() && refusedField(err) == "name", c.rehearse(next.updateOf(current)) != nil:
-		return err
-	}
-	return nil
-}
-
 func (ch *change) omitsStoredSecret(current *resource) bool {
 	for _, f := range ch.kind.spec.fields {
 		if f.writeOnly && current.Spec[f.key] == kept && ch.planned[f.name] == nil {
@@ -130,12 +110,4 @@ func (ch *change) omitsStoredSecret(current *resource) bool {
 		}
 	}
 	return false
-}
-
-func (c *client) checkFree(plural, name string) error {
-	other, err := c.get(plural, name)
-	if other != nil {
-		return fmt.Errorf("the name '%s' is in use", name)
-	}
-	return err
 }

@@ -142,18 +142,15 @@ func (ch *change) announceDiskFate() {
 	}
 }
 
-const volumeInTheWay = "volume '%s' already exists; set reuse_disks = true to use its data, or choose another name"
-
 // leftoverDisksLevel is the cluster feature level that has the parameter leftover_disks.
 const leftoverDisksLevel = 23
 
 // clearLeftoverDisks tells the cluster what becomes of a volume that has the name of a new disk.
 func (ch *change) clearLeftoverDisks(c *client, p *applyParams) error {
-	var status struct{ Level int }
-	err := c.Post("/v1/rpc/status", object{"level_only": true}, &status)
+	level, err := c.level()
 	switch reuses := ch.planned["reuse_disks"] == true; {
-	case err != nil, status.Level < leftoverDisksLevel && (reuses || p.DryRun):
-	case status.Level < leftoverDisksLevel:
+	case err != nil, level < leftoverDisksLevel && (reuses || p.DryRun):
+	case level < leftoverDisksLevel:
 		ch.requireNewVolumes(c, p)
 	case reuses:
 		p.LeftoverDisks = "reuse"
