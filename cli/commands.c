@@ -159,9 +159,10 @@ const struct command core_commands[] = {
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
 	 "image's virtual size. --encrypt encrypts the disk. --dry-run prints the file for kedge apply.\n"
 	 "  kedge vm create office --windows --cdrom windows --cdrom virtio --disk 80GiB\n"
-	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
-	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
-	 "a disk of 64GiB. The VM's node answers the installer's \"Press any key to boot from CD\".\n"
+	 "--cdrom can be given twice; the first drive boots while the disk is empty. The memory defaults to\n"
+	 "1GiB, or 2GiB with --cdrom. --windows selects UEFI, secure boot, a TPM and devices that need no\n"
+	 "drivers, and defaults to 2 vCPUs, 4GiB of memory and a disk of 64GiB. The VM's node answers the\n"
+	 "installer's \"Press any key to boot from CD\".\n"
 	 "Other fields are given as for kedge vm set, such as ha.priority=200 or --firmware uefi.",
 	 "--image --cdrom --windows --disk --size --memory --vcpus --network --ssh-key --user --encrypt --dry-run "
 	 "--leftover-disks --wait",

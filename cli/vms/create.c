@@ -118,10 +118,10 @@ static void write_platform(const struct args *args, struct buf *ret)
 
 static void write_size(const struct args *args, struct buf *ret)
 {
-	const char *const fields[][3] = {
-		{"size", args->size, NULL},
-		{"memory", args->memory, args->windows ? PRESET_WINDOWS_MEMORY : PRESET_MEMORY},
-		{"vcpus", args->vcpus, args->windows ? PRESET_WINDOWS_VCPUS : NULL}};
+	const char *memory = args->n_cdroms > 0 ? PRESET_INSTALLER_MEMORY : PRESET_MEMORY;
+	const char *const fields[][3] = {{"size", args->size, NULL},
+					 {"memory", args->memory, args->windows ? PRESET_WINDOWS_MEMORY : memory},
+					 {"vcpus", args->vcpus, args->windows ? PRESET_WINDOWS_VCPUS : NULL}};
 
 	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
 		const char *value = fields[i][1] || args->size ? fields[i][1] : fields[i][2];

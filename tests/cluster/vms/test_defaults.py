@@ -48,6 +48,11 @@ class Defaults(unittest.TestCase):
             error = self.api.request("POST", "/v1/vm-sets", {"name": "web", "template": template}).error
             self.assertEqual((error["symbol"], error["field"]), ("invalid", field))
 
+    def test_an_installer_gets_the_memory_that_forms_propose(self):
+        self.c.command(1, "vm", "create", "setup", "--cdrom", "base", "--disk", "1MiB", "run=false")
+        self.assertEqual((self.spec("setup")["memory"], self.api.ok("GET", "/v1/schema")["presets"]["installer"]),
+                         (2 << 30, {"memory": "2GiB"}))
+
     def test_windows(self):
         document = {"name": "w-rest", "run": False, "cdrom": ["base"], "disks": [{"name": "root", "size": "1MiB"}]}
         self.c.command(1, "vm", "create", "w-command", "--windows", "--cdrom", "base", "--disk", "1MiB", "run=false")
