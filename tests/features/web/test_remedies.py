@@ -11,6 +11,19 @@ import stand_ins
 import test_ui
 import web
 
+# Makes the page's applies need a consent, as the server's reply would, and records the consents that were sent.
+NEEDS_CONSENT = """
+const real = window.fetch, error = {symbol: 'conflict', text: 'it needs a consent, or --unmount',
+                                    cause: 'it needs a consent', remedy: {params: {unmount: true}}};
+window.consents = [];
+window.fetch = (url, options) => {
+    if (!url.endsWith('/resource.apply')) return real(url, options);
+    const {unmount} = JSON.parse(options.body);
+    window.consents.push(!!unmount);
+    return unmount ? real(url, options) : Promise.resolve(new Response(JSON.stringify({error}), {status: 409}));
+};
+"""
+
 
 class Errors(unittest.TestCase):
     def test_each_remedy_in_the_source_names_a_method(self):
@@ -77,6 +90,23 @@ class Buttons(test_ui.UiCase):
         self.addCleanup(c.command, 1, "node", "undrain", "n1")
         b.submit("Proceed anyway")
         self.until(lambda: c.status()["nodes"][0]["state"] == "draining", "n1 is draining")
+
+    def test_a_wizard_asks_once_for_its_plan_and_its_change(self):
+        b = self.b
+        self.log_in()
+        b.go("users")
+        b.script(NEEDS_CONSENT)
+        b.click("Add user", "main button")
+        for name, text in ("name", "olga"), ("password", "tea for two"), ("repeated", "tea for two"):
+            b.fill(name, text)
+        b.click("Next")
+        b.shows("needs a consent", ".wizard-failure")
+        self.assertNotIn("--unmount", b.text(".wizard-failure"))
+        b.click("Proceed anyway")
+        b.shows("Create user olga", ".wizard-plan")
+        b.click("Add user", ".wizard button.primary")
+        self.until(lambda: "olga" in self.c.command(1, "user", "ls").stdout, "olga exists")
+        self.assertEqual(b.script("return window.consents"), [False, True, True])
 
     def test_a_consent_lasts_from_the_preview_to_the_change_but_not_through_an_edit(self):
         b, c, consent = self.b, self.c, "Set the old disks aside"

@@ -5,7 +5,7 @@ import { ApiError, fieldOf, messageOf } from '../api';
 import { toast } from '../dialog';
 import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
-import { failureView, hasControl } from '../failure';
+import { failureView, hasControl, Repeat, Send } from '../failure';
 import { capitalize, withLocalTimes, words } from '../format';
 import { unseenWarnings } from '../outcome';
 import { go } from '../route';
@@ -59,6 +59,14 @@ class WizardDialog {
   private outcome?: Outcome;
   private phase: 'asking' | 'planning' | 'running' | 'background' = 'asking';
   private isEdited = false;
+  /** Adds the user's consent, which holds only for the request that was refused. */
+  private send: Send = requests => requests();
+  /** The position that the last attempt was to reach. */
+  private goal = 0;
+  private readonly repeat: Repeat = send => {
+    this.send = send;
+    return this.moveTo(this.goal);
+  };
 
   constructor(private readonly wizard: Wizard, private readonly typed: Answers, private readonly resolve: (name?: string) => void) {}
 
@@ -126,7 +134,7 @@ class WizardDialog {
     const [culprit] = this.form().steps
       .flatMap(({ fields }, position) => fields.map(field => ({ name: field.name, position, at: rank(field) })))
       .filter(({ at }) => at > 0).sort((a, b) => a.at - b.at);
-    if (hasControl(error)) this.failure = error;
+    if (hasControl(error, this.repeat)) this.failure = error;
     else if (culprit) this.errors[culprit.name] = capitalize(message.replace(/^(vm '\S+': )?([a-z.-]+: )?/, ''));
     else this.failure = capitalize(message);
     this.show(this.failure ? this.position : culprit?.position ?? this.position);
@@ -138,7 +146,7 @@ class WizardDialog {
     this.work.begin('Applying');
     try {
       await this.work.cleanUp();
-      await action();
+      await this.send(action);
     } catch (error) {
       invalidate();
       this.fail(error);
@@ -161,6 +169,7 @@ class WizardDialog {
   private async moveTo(position: number): Promise<void> {
     const form = this.form(), { review, plan } = this.wizard;
     if (this.phase !== 'asking' || position === this.position) return;
+    this.goal = position;
     if (this.reviewed && position > this.position) return this.attempt('running', () => this.run(form));
     if (!this.validate(form, position > this.position ? position : 0)) return;
     if (position < form.steps.length) return this.show(position);
@@ -249,7 +258,7 @@ class WizardDialog {
       h('div.wizard-body', { key: `step${this.position}`, tabindex: -1 },
         !this.outcome && obstacle() && note('warn', `${obstacle()}. Your entries are kept.`),
         !!this.failure && h('div.wizard-failure', { tabindex: -1 },
-          typeof this.failure === 'string' ? note('bad', withCode(this.failure)) : failureView(this.failure)),
+          typeof this.failure === 'string' ? note('bad', withCode(this.failure)) : failureView(this.failure, this.repeat)),
         this.body(form)),
       h('div.wizard-buttons', {}, this.buttons(titles.length - 1 - this.position))));
   }
