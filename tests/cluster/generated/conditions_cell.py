@@ -57,12 +57,15 @@ class Cell:
         self.site, self.c, self.row, self.condition = site, site.c, row, condition
         self.vm = f"vm{next(site.numbers)}"
         self.new = self.vm + "-new"  # for what the operation creates
+        self.stack = self.vm + "-stack"
         self.project, self.uuid = "default", None
         self.options = []  # of the operation's commands
         self.predicted, self.is_predicted = set(), True
         self.runs = row.runs if condition.runs is None else condition.runs
         self.fields = {"memory": "32MiB", "networks": [NETWORK], "volume-slots": 1,
                        "labels": BACKED_UP if row.backed_up else {}, "disks": [stand_ins.disk("root", image=IMAGE)]}
+        if row.is_stack:
+            self.fields["labels"] = {**self.fields["labels"], "compose-stack": self.stack}
         if row.second_disk or condition.second_disk:
             self.fields["disks"].append(stand_ins.disk("data"))
 
@@ -74,7 +77,8 @@ class Cell:
 
     def fill(self, text):
         for key, value in {"vm": self.vm, "new": self.new, "project": self.project, "target": TARGET, "pool": POOL,
-                           "image": IMAGE, "network": NETWORK, "shop": PROJECT, "root": self.c.root}.items():
+                           "image": IMAGE, "network": NETWORK, "shop": PROJECT, "root": self.c.root,
+                           "stack": self.stack}.items():
             text = text.replace("{%s}" % key, value)
         return text
 
@@ -122,6 +126,19 @@ class Cell:
                 self.kedge("job cancel " + job)  # which dismisses its alert
             raise Refusal(line, error["symbol"], error["text"])
         return done.stdout
+
+    def post(self, method, **params):
+        """As do(), for a request that no command sends, and that has the parameter dry_run."""
+        rest, before = self.site.rest(self.options), self.footprint()
+        foreseen, plan = rest.call(method, {**params, "dry_run": True})
+        assert self.footprint() == before, f"the dry run of {method} changed {before} to {self.footprint()}"
+        error, _ = rest.call(method, params)
+        effects = stand_ins.effects(plan or {})
+        assert agrees(foreseen, effects, error), f"{method}: the dry run has {foreseen}, and the real run {error}"
+        self.predicted |= effects
+        if error:
+            assert self.footprint() == before, f"{method} was refused, but changed {before} to {self.footprint()}"
+            raise Refusal(method, error["symbol"], error["text"])
 
     def apply(self, *documents):
         self.do("apply -f - --wait", text=stand_ins.text_of(*documents))

@@ -14,7 +14,6 @@ ROWS = {}
 EXEMPT = {
     "It changes nothing": """image.have node.logs recovery.plan site.rebuild_plan backup.files backup.fetch
                              fleet-link.read""",
-    "It is the same as apply": "resource.apply",
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
                                 node.selftest node.start_selftest vm.repair balance.apply vm.reach stack.drill""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
@@ -30,11 +29,8 @@ EXEMPT = {
                                                   backup.release backup.adopt node.abandon cert.pin site.rebuild""",
     "It needs a second site, and test_site_life.py combines it with changes": """site.handover site.failover site.test
                                                                                  site.end_test site.sync""",
-    "It needs a stack of containers, and test_lost_clients.py interrupts it": """stack.start stack.stop stack.backup
-                                                                                 stack.rollback stack.remove""",
-    "It only changes a credential": """user.password user.grant user.set_totp user.reset_totp user.unlock
-                                       login.revoke directory-user.reset directory-user.unlock
-                                       encryption.recovery_key""",
+    "It only changes a credential": """user.password user.set_totp user.reset_totp user.unlock login.revoke
+                                       directory-user.reset directory-user.unlock encryption.recovery_key""",
     "It only hides an alert": "alert.silence alert.unsilence",
     "It only changes the record of a past incident": "incident.annotate",
     "It is a step of an upload in another format": "image.convert",
@@ -49,6 +45,7 @@ class Row:
     runs: bool = False  # whether its VM runs, unless the condition decides that
     backed_up: bool = False  # the policy selects its VM, and has taken a point
     second_disk: bool = False
+    is_stack: bool = False  # its VM is the only service of the stack {stack}
     before: tuple = ()  # commands that precede the condition
     alone: bool = False  # it affects the other cells, and therefore follows them
 
@@ -209,6 +206,26 @@ def set_disk_aside(v):
     v.expect_content(vm + ".root-old1")
 
 
+@row("apply", runs=True, backed_up=True)
+def create_over_leftovers(v):
+    if v.show():
+        v.do("vm rm {vm} --wait")
+    old, text = v.volume("{vm}.root")["id"], stand_ins.text_of(v.document())
+    try:
+        v.do("apply -f - --leftover-disks refuse", text=text)
+    except Refusal as refusal:
+        if "still has the data of a deleted VM" not in refusal.text:
+            raise
+    else:
+        raise AssertionError("it has got the old disk")
+    v.do("apply -f - --leftover-disks set-aside --wait", text=text)
+    assert v.volume("{vm}.root-old1")["id"] == old != v.volume("{vm}.root")["id"]
+    v.predicted |= {("erase", name) for effect, name in v.predicted if effect == "move"}  # the name has another ID
+    v.expect_vm(state="running" if v.runs else "stopped")
+    v.expect_content("{vm}.root")
+    v.expect_content("{vm}.root-old1")
+
+
 # --- disks ---
 
 def free_disk(v):
@@ -249,6 +266,18 @@ def drop_replica(v):
     v.do("volume set {vm}.data replicas=1 nodes=" + node)
     v.expect(f"only {node} has it", lambda: [r["node"] for r in v.volume("{vm}.data")["replicas"]
                                              if v.c.node(r["node"]).is_running] == [node])
+
+
+@row("resource.apply", runs=True, before=("image add {new} {root}/image --project {project}",))
+def replace_system_disk(v):
+    old, (root, *others) = v.volume("{vm}.root"), v.fields["disks"]
+    v.post("resource.apply", documents=[{**v.document(), "disks": [{**root, "image": v.new}, *others]}],
+           system_disks="keep")
+    v.expect_volume("{vm}.root", image=v.new, vm=v.vm, encrypted=old["encrypted"], pool=old["pool"], filling=False)
+    v.expect_volume("{vm}.root-" + old["image"], id=old["id"], vm=None)
+    v.expect_vm(uuid=v.uuid, state="running" if v.runs else "stopped")
+    v.predicted |= {("erase", name) for effect, name in v.predicted if effect == "replace"}  # the name has another ID
+    v.expect_content("{vm}.root")
 
 
 @row("apply", second_disk=True)
@@ -440,6 +469,33 @@ def export_to_file(v):
     assert CONTENT in pathlib.Path(path).read_bytes()
 
 
+# --- stacks ---
+
+@row("stack.stop stack.start", runs=True, is_stack=True)
+def stop_stack(v):
+    v.do("stack stop {stack}")
+    v.expect_vm(state="stopped")
+    v.do("stack start {stack}")
+    v.expect_vm(state="running")
+
+
+@row("stack.backup stack.rollback", runs=True, is_stack=True)
+def roll_back_stack(v):
+    v.do("stack snapshot {stack} good")
+    v.do("stack rollback {stack} good")
+    assert any(name.startswith("before-rollback-") for name in snapshots(v))
+    v.expect_vm(state="running" if v.runs else "stopped")
+    v.expect_content("{vm}.root")
+
+
+@row("stack.remove", runs=True, is_stack=True)
+def remove_stack(v):
+    v.do("stack rm {stack}")
+    assert (v.show() or {}).get("uuid") != v.uuid
+    v.predicted |= {("detach", v.vm + disk) for disk in (".root", ".data")}  # which a removal implies
+    v.expect_content("{vm}.root")
+
+
 # --- the site ---
 
 @row("apply vm-set.drained")
@@ -489,6 +545,12 @@ def grant_access(v):
     v.do("cert revoke --name {new}")
     v.expect("it is refused", lambda: v.c.command(1, "vm", "ls", "--context", v.fill("{root}/{new}.kedge"),
                                                   "--timeout", "1s", check=False).returncode)
+
+
+@row("user.grant")
+def grant_console(v):
+    password = json.loads(v.do("grant {new} --vm {vm} --expires 1h"))["password"]
+    assert v.site.rest([]).vms_shown_to(v.new, password) == [v.vm]
 
 
 @row("node.drain node.undrain", runs=True, alone=True)

@@ -46,6 +46,10 @@ CALLS: list[tuple[str, str, Json]] = [
     (r"image capture (?P<name>\S+) --vm (?P<vm>\S+) --disk (?P<disk>\S+) --decrypt", "image.capture",
      {"decrypt": True}),
     (r"vm-set drained (?P<name>\S+) (?P<member>\S+)", "vm-set.drained", {}),
+    (r"stack (start|stop) (?P<name>\S+)", r"stack.\1", {}),
+    (r"stack snapshot (?P<name>\S+) (?P<snapshot>\S+)", "stack.backup", {"target": "builtin"}),
+    (r"stack rollback (?P<name>\S+) (?P<at>\S+)", "stack.rollback", {}),
+    (r"stack rm (?P<name>\S+)", "stack.remove", {}),
     (r"token", "token.create", {}),
     (r"cert revoke --name (?P<name>\S+)", "cert.revoke", {}),
     (r"cert rotate-ca", "cert.rotate_ca", {"confirm": True}),
@@ -78,9 +82,13 @@ EDITS: list[tuple[str, str, Callable[..., Json]]] = [
 ]
 
 
+def verdict_of(response: web.Response) -> tuple[Json | None, Json | None]:
+    return (None, response.json) if response.status == 200 else (response.error, None)
+
+
 class Rest:
     def __init__(self, node: Any, certificate: str) -> None:
-        self.namespace, self.client = node.namespace, web.Client(node, certificate=certificate)
+        self.node, self.namespace, self.client = node, node.namespace, web.Client(node, certificate=certificate)
 
     def is_up(self) -> bool:
         with traffic.inside(self.namespace):
@@ -90,13 +98,22 @@ class Rest:
         """Returns (error, result), or None if the tables lack the command."""
         with traffic.inside(self.namespace):
             response = self.send(re.sub(" --(no-)?wait", "", line), text)
-        if not response:
-            return None
-        return (None, response.json) if response.status == 200 else (response.error, None)
+        return verdict_of(response) if response else None
+
+    def call(self, method: str, params: Json) -> tuple[Json | None, Json | None]:
+        with traffic.inside(self.namespace):
+            return verdict_of(self.client.request("POST", "/v1/rpc/" + method, params))
+
+    def vms_shown_to(self, user: str, password: str) -> list[str]:
+        client = web.Client(self.node)
+        with traffic.inside(self.namespace):
+            assert client.log_in(user=user, password=password).status == 200
+            return [vm["name"] for vm in client.ok("GET", "/v1/status")["vms"]]
 
     def send(self, line: str, text: str) -> web.Response | None:
-        if line == "apply -f -":
-            return self.client.request("POST", "/v1/apply?dry_run=true", text)
+        if match := re.fullmatch(r"apply -f -(?: --leftover-disks (\S+))?", line):
+            query = f"&leftover_disks={match[1]}" if match[1] else ""
+            return self.client.request("POST", "/v1/apply?dry_run=true" + query, text)
         for pattern, method, more in CALLS:
             if match := re.fullmatch(pattern, line):
                 params = {key: value for key, value in match.groupdict().items() if value}

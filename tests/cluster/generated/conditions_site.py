@@ -47,8 +47,8 @@ PERMANENT = re.compile(r"(raft|log|audit|metrics)/|state\.db|run/fetch\.sock|poo
 # Tables that keep a bounded history.
 HISTORY = {"events", "jobs", "sessions", "answers", "tokens", "certificates", "windows", "guests", "interruptions",
            "interruption_counts", "interruption_notes", "downtime", "guest_labels", "replacements", "unreliable_nodes"}
-# Resources that describe the last operation of their kind.
-LAST_OPERATION = ("encryption-rewrap", "power")
+# Resources that describe the last operation of their kind, or that expire after a day.
+LAST_OPERATION = ("encryption-rewrap", "power", "login-revocation")
 # On the target, these belong to the cluster itself.
 SITE_FILES = re.compile(r"/configuration\.|/\.heartbeats/")
 
