@@ -4,6 +4,7 @@
 
 #include "hypervisor/connection.h"
 #include "hypervisor/firmware.h"
+#include "hypervisor/interface.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/lane.h"
 #include "hypervisor/leftovers.h"
@@ -259,7 +260,7 @@ static bool op_close(struct hypervisor *h, usec_t timeout)
 extern const struct hypervisor_ops kedge_hypervisor;
 
 __attribute__((visibility("default"))) const struct hypervisor_ops kedge_hypervisor = {
-	.version = HYPERVISOR_VERSION,
+	.version = HYPERVISOR_INTERFACE,
 	.open = op_open,
 	.poll = hypervisor_poll,
 	.found = op_found,

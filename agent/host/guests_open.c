@@ -7,6 +7,7 @@
 #include "agent/host/volumes.h"
 #include "base/helper.h"
 #include "base/storage/storage.h"
+#include "hypervisor/interface.h"
 
 #ifdef __x86_64__
 #include <cpuid.h>
@@ -39,7 +40,7 @@ static int load_module(struct guests *g, struct err *e)
 	if (!g->module)
 		return err_set(e, -ENOENT, "load the hypervisor module: %s", dlerror());
 	g->ops = dlsym(g->module, HYPERVISOR_SYMBOL);
-	if (!g->ops || g->ops->version != HYPERVISOR_VERSION)
+	if (!g->ops || g->ops->version != HYPERVISOR_INTERFACE)
 		return err_set(e, -EINVAL, "load the hypervisor module: '%s' is from a different release", path);
 	return 0;
 }

@@ -2,7 +2,7 @@
  * In libvirt's place: a module for kedged whose guests are small programs (guest.c), so that one machine holds a
  * thousand of them. It keeps to hypervisor/hypervisor.h, but for what nobody here asks for: it finds no guests of an
  * earlier kedged, and has no agents. Tests use it too: an agent check fails, and any other passes. */
-#include "hypervisor/hypervisor.h"
+#include "hypervisor/interface.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -313,7 +313,7 @@ static bool end(struct hypervisor *h, usec_t)
 }
 
 extern const struct hypervisor_ops kedge_hypervisor;
-const struct hypervisor_ops kedge_hypervisor = {.version = HYPERVISOR_VERSION,
+const struct hypervisor_ops kedge_hypervisor = {.version = HYPERVISOR_INTERFACE,
 						.open = begin,
 						.poll = poll_event,
 						.found = found,

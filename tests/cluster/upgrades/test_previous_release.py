@@ -4,8 +4,10 @@
 tests/installed/install_upgrade.py does the same with packages."""
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
+import unittest
 from unittest import mock
 
 import disks
@@ -117,6 +119,24 @@ class PreviousRelease(Upgrade):
         c.start(i)
         c.wait_formed()
         c.wait_within(self.states_agree, 50, "all nodes have the same state")
+
+
+class HalfInstalled(unittest.TestCase):
+    step_needs = (previous_release.STEP,)
+
+    def test_kedged_refuses_the_module_of_the_other_release(self) -> None:
+        releases = [previous_release.folder(), harness.BUILD]
+        for own, other in releases, releases[::-1]:
+            with mock.patch.object(harness, "BUILD", own), harness.Cluster(1, name="half", form=False) as c:
+                node = c.node(1)
+                node.bin = c.root + "/bin"
+                os.mkdir(node.bin)
+                previous_release.install(node, own)
+                shutil.copy(other + "/kedge-hypervisor.so", node.bin)
+                c.init(1)
+                c.start(1)
+                c.wait_for(lambda log=node.log: "is from a different release" in str(harness.tail(log, 100)), 30,
+                           "kedged refuses the module")
 
 
 class AbsentNode(Upgrade):
