@@ -146,21 +146,26 @@ static bool has_completed(const struct plan *plan, const char *documents)
 	return proven == fleet_documents_id(documents);
 }
 
-/* Documents that have completed are kept when they are replaced. */
+/* Keeps documents that have completed when they are replaced. The bytes are those that write_only_merge() produces from
+ * them, so that applying the same rollout again changes nothing. */
 static void keep_previous(struct plan *plan, const struct fleet_rollout_spec *old)
 {
-	struct buf stored = plan->secret;
+	struct buf stored = plan->secret, names = {0};
 	struct pack p = {.out = &plan->secret};
-	struct unpack u;
+	struct unpack u, opened_names;
 
+	field_pack(kind_field(&fleet_rollout_kind, "secrets"), old, &(struct pack){.out = &names});
 	plan->secret = (struct buf){0};
 	pack_map(&p);
-	pack_kv_str(&p, FLEET_PREVIOUS_KEY, old->documents);
 	fleet_copy_except(kind_open(&u, &stored), " " FLEET_PREVIOUS_KEY " " FLEET_PREVIOUS_SECRETS_KEY " ", &p);
+	pack_kv_str(&p, FLEET_PREVIOUS_KEY, old->documents);
 	pack_key(&p, FLEET_PREVIOUS_SECRETS_KEY);
-	field_pack(kind_field(&fleet_rollout_kind, "secrets"), old, &p);
+	CHECK(unpack_open(&opened_names, names.data, names.len) == 0);
+	pack_copy(&p, opened_names.root);
 	pack_end(&p);
+	unpack_free(&opened_names);
 	unpack_free(&u);
+	buf_free(&names);
 	buf_free(&stored);
 }
 
