@@ -85,7 +85,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
                                                    "derive", "firmware_volume", "helper", "listen",
                                                    "mask", "notify", "spawn", "utf16")] + [
     "base/child_files.h", "base/overwrite.h", "base/storage/data_file.h", "store/volumes/guest_files.h",
-    "volume/nbd/nbd_wire.h",
+    "base/storage/data_discard.h", "volume/nbd/nbd_wire.h",
     "proto/call.h", "proto/result.h", "proto/resource/presets.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
     "proto/resource/variables.h",
     "net/leased.h", "net/validity.h", "store/volumes/rewinds.h", "base/container_names.h",
