@@ -294,6 +294,21 @@ static int preview(const struct args *args, const char *method, const struct arg
 	return rc;
 }
 
+/* Refuses a site whose nodes may be of a release that does not know the parameter `wait`. */
+static int check_level(const struct args *site, struct err *e)
+{
+	struct rpc_answer status = {0};
+	int rc = ask_call(site, ASK_READ, "status", ARGS(ARG_BOOL("level_only", true)), &status, e);
+
+	if (rc == 0 && number_of(status.result, "level") < FEATURE_PROCEDURE_JOBS)
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "--from requires cluster feature level %d at both sites: run `kedge site handover` there, "
+			     "and then this command without --from",
+			     FEATURE_PROCEDURE_JOBS);
+	rpc_free(&status);
+	return rc;
+}
+
 /* Finds the cluster ID of the other site, and adds the @effects of its handover. */
 static int try_handover(const struct args *there, char ret_peer[NAME_BYTES_MAX], struct buf *effects, struct err *e)
 {
@@ -304,6 +319,8 @@ static int try_handover(const struct args *there, char ret_peer[NAME_BYTES_MAX],
 	rpc_free(&other);
 	if (rc < 0)
 		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
+	if (check_level(there, e) < 0)
+		return e->code;
 	rc = try_job(there, "site.handover", ARGS(ARG_BOOL("wait", true)), effects, e);
 	return rc < 0 ? err_wrap(e, rc, "the other site") : 0;
 }
@@ -352,7 +369,7 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 	there.context = option_value(args, "--from");
 	there.dir = NULL;
 	if (rc == 0 && there.context)
-		rc = try_handover(&there, peer, &effects, e);
+		rc = check_level(args, e) < 0 ? e->code : try_handover(&there, peer, &effects, e);
 	if (rc == 0 && !args->previews)
 		rc = confirm_failover(args, &here, gives_way, e);
 	rpc_free(&here);

@@ -173,7 +173,8 @@ class Commands(Case):
 
         self.assertEqual(self.effects("node drain n2 --force"), {"stop vm web", "stop vm db"})
         self.assertEqual(self.effects("node drain"), set())
-        self.assertEqual(self.effects("node remove n3"), {"remove node n3", "erase volume data"})
+        self.assertEqual(self.effects("node remove n3"),
+                         {"remove node n3", "erase volume data", "warning node n3", "warning volume data"})
         self.assertEqual(self.effects("cert rotate-ca"), {"replace certificate ca"})
         self.assertIn("erase node " + c.node(3).dir, self.effects("node reset --force"))
         guests = {"stop vm web", "stop vm db", "stop volume data"}

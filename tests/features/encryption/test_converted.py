@@ -41,7 +41,7 @@ class Converted(two_sites.TwoSites):
 
     def convert(self) -> None:
         self.enterContext(encrypted.enable(self.a, new_volumes="encrypted"))
-        self.a.wait_for(self.a.has_room, 60, "the engine is connected")
+        self.a.wait_for(lambda: run(self.a, "vm", "encrypt", "db", "--dry-run"), 60, "the node has reported its disks")
         run(self.a, "vm", "encrypt", "db")
         run(self.a, "volume", "encrypt", "cards")
         self.a.wait_for(lambda: len(volumes(self.a)) == len(VOLUMES) + 1, WAIT_S, "the plain volumes are erased")

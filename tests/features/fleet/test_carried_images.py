@@ -28,7 +28,7 @@ class Images(test_rollouts.Case):
 
     def setUp(self):
         super().setUp()
-        os.mkdir(self.c.root + "/www")
+        os.makedirs(self.c.root + "/www", exist_ok=True)
         self.server = self.enterContext(http.server.ThreadingHTTPServer(
             ("127.0.0.1", 0), functools.partial(Handler, directory=self.c.root + "/www")))
         threading.Thread(target=self.server.serve_forever, daemon=True).start()

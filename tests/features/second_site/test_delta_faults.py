@@ -45,7 +45,7 @@ class Standby(Case):
         self.links[a].hook = refuse("PUT", lambda name: "/other." in name, 403, "AccessDenied")
         points = self.points("stays")
         with self.assertRaisesRegex(harness.KedgeError, "no VM was stopped"):
-            run(a, "site", "handover", "stays", "--yes")
+            run(a, "site", "handover", "stays", "--yes", "--force")  # the other site has no hypervisor
         self.assertEqual(self.points("stays"), points + 1)
         written, known = len(writer.acknowledged), len(self.deltas("stays"))
         a.wait_for(lambda: len(self.deltas("stays")) > known + 2, 30, "more deltas are sent")

@@ -171,13 +171,13 @@ class Moving(Case):
         self.settle(writer)
 
         writer.stop()
-        run(a, "site", "handover", "moved", "--yes")
+        run(a, "site", "handover", "moved", "--yes", "--force")  # the other site has no hypervisor
         run(b, "site", "failover", "moved", "--no-start")
         self.assertEqual(writer.instant_at(b), len(writer.acknowledged))
         self.pair.plan(a, "moved", rpo="3s", interval="2s")
         self.pair.await_current("moved", a)
         self.assertFalse(state(a, "moved")["diverged"])
-        run(b, "site", "handover", "moved", "--yes")
+        run(b, "site", "handover", "moved", "--yes", "--force")  # the other site has no hypervisor
         run(a, "site", "failover", "moved")
         run(a, "vm", "start", "moved")
         writer.start()

@@ -29,9 +29,13 @@ class PreviousRelease(test_sites.Sites):
                 self.plan(c, vm, vm)
             a.command(1, "backup", "run", vm, "--target", "nas", timeout=120)
             b.command(1, "site", "sync", vm, timeout=120)
-            b.command(1, "site", "failover", vm, "--from", a.context, "--no-start", "--yes", timeout=120)
+            self.assertIn("run `kedge site handover` there",
+                          b.refusal(1, "site", "failover", vm, "--from", a.context, "--yes").stderr)
+            a.command(1, "site", "handover", vm, "--yes", timeout=120)
+            b.command(1, "site", "failover", vm, "--no-start", "--yes", timeout=120)
             self.assertIn("hardware: %d" % fields.get("hardware", 5), b.kedge(1, "get", "vm", vm, json=False))
-            a.command(1, "site", "failback", vm, "--from", b.context, "--no-start", "--yes", timeout=120)
+            b.command(1, "site", "handover", vm, "--yes", timeout=120)
+            a.command(1, "site", "failback", vm, "--no-start", "--yes", timeout=120)
             self.assertEqual(a.kedge(1, "get", "vm", vm, json=False), before)
 
 
