@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the administrators of test_life.py do. To add an operation, write a function with @operation."""
+import contextlib
 import itertools
 import json
 import math
 import random
+import struct
 import time
 
 import harness
 import life_refusals
-from life_site import POOL, SETTLE_S, TARGET, Ledger, awaits_erasure, list_directly
+import stand_ins
+from life_site import POOL, SETTLE_S, SYSTEMS, TARGET, Ledger, awaits_erasure, list_directly
 
 OPERATIONS = {}  # with their weights
 VMS_MAX = 2  # of one administrator
@@ -114,6 +117,16 @@ class Admin:
     def disks(self, vm):
         return {v["name"].split(".")[1]: v for v in self.rows("volume") if v["vm"] == vm}
 
+    def await_jobs(self, name):
+        """Returns the states of the jobs about @name once they have ended, whatever happens meanwhile."""
+        def ended():
+            with contextlib.suppress(Refused):
+                states = [job["state"] for job in self.rows("job") if job["object"] == name]
+                return not {"pending", "running"} & set(states) and (states,)
+            return None
+
+        return self.site.c.wait_within(ended, 2 * SETTLE_S, f"the jobs of {name} end", poll=0.5)[0]
+
     def nodes(self, count):
         return ",".join(f"n{i}" for i in self.random.sample(self.site.hosts, count))
 
@@ -157,6 +170,58 @@ def delete_by_mistake(a):
     a.kedge("vm", "undelete", name)
     ledger.must_exist = was_complete
     assert a.kedge("vm", "show", name)["vm"]["uuid"] == vm["uuid"]
+
+
+@operation(2)
+def create_over_leftovers(a):
+    a.make_room()
+    name, ledger = a.new_vm()
+    text = json.dumps({"kind": "vm", "name": name, **definition()})
+    a.apply({**json.loads(text), "run": False})
+    old = a.disks(name)["root"]["id"]
+    a.kedge("vm", "rm", name, "--wait")
+    refused = a.site.c.command(a.site.first, "apply", "-f", "-", "--leftover-disks", "refuse", "--timeout",
+                               f"{PATIENCE_S}s", text=text, check=False, timeout=SETTLE_S)
+    assert refused.returncode, "it has got the old disk"
+    a.kedge("apply", "-f", "-", "--leftover-disks", "set-aside", "--wait", text=text)
+    ledger.must_exist = True
+    assert a.kedge("volume", "show", name + ".root-old1")["volume"]["id"] == old
+    a.kedge("volume", "rm", name + ".root-old1")
+
+
+@operation(2)
+def replace_system_disk(a):
+    """Its VM has no ledger, because the first disk's writes are meant to go."""
+    def document(image):
+        return {"kind": "vm", "name": name, **definition(), "disks": [{"name": "root", "size": "4MiB", "image": image}]}
+
+    name = a.name + "-system"
+    require(not a.site.is_strict)  # the images may be on the absent node only
+    if not any(vm["name"] == name for vm in a.rows("vm")):
+        for volume in a.volumes_named(name):
+            a.kedge("volume", "rm", volume)
+        a.apply(document(SYSTEMS[0]))
+    a.await_jobs(name)
+    (image,) = set(SYSTEMS) - {a.kedge("volume", "show", name + ".root")["volume"]["image"]}
+    a.changes += 1
+    a.site.log(f"{a.name}: {name} gets the system disk {image}")
+    try:
+        result = stand_ins.call(a.site.c.node(a.site.first), "resource.apply", documents=[document(image)],
+                                system_disks="replace", session=random.getrandbits(60), num=1)
+    except (OSError, IndexError, struct.error):
+        result = None
+    if not result:
+        raise Refused
+    assert set(a.await_jobs(name)) <= {"succeeded"}
+    assert a.kedge("volume", "show", name + ".root")["volume"]["image"] == image
+    assert a.kedge("vm", "show", name)["vm"]["want"] == "running"
+    if a.random.randrange(2):
+        a.kedge("vm", "rm", name, "--wait")
+
+
+@operation(1)
+def grant_console(a):
+    assert a.kedge("grant", "guest-" + a.new_name(), "--vm", a.vm(), "--expires", "20s")["password"]
 
 
 @operation(8)
@@ -319,6 +384,46 @@ def restore(a, *options):
 @operation(3)
 def restore_instantly(a):
     restore(a, "--instant")
+
+
+# --- stacks ---
+
+def form_stack(a):
+    """Returns a new stack of all VMs of @a, and their names."""
+    stack, vms = a.new_name(), require([vm["name"] for vm in a.vms()])
+    for vm in vms:
+        a.kedge("vm", "set", vm, "labels.compose-stack=" + stack)
+    return stack, vms
+
+
+@operation(3)
+def roll_back_stack(a):
+    require(not a.site.is_strict)  # life_refusals.py has no rules for the failures of its job
+    stack, vms = form_stack(a)
+    ledgers = [a.site.ledgers[vm] for vm in vms]
+    writes = [ledger.read() for ledger in ledgers]
+    a.kedge("stack", "snapshot", stack, stack)
+    for ledger, saved in zip(ledgers, writes):
+        ledger.points[stack] = saved
+    try:
+        a.kedge("stack", "stop", stack)
+        for ledger in ledgers:
+            ledger.roll_back(stack)
+        a.kedge("stack", "rollback", stack, stack)
+    finally:
+        a.await_jobs(stack)  # which would stop a VM that the next operation starts, and undo its writes
+    assert {vm["want"] for vm in a.vms() if vm["name"] in vms} == {"stopped"}
+    a.kedge("stack", "start", stack)
+
+
+@operation(0.7)
+def remove_stack(a):
+    stack, vms = form_stack(a)
+    for vm in vms:
+        a.site.ledgers[vm].must_exist = False
+    a.kedge("stack", "rm", stack)
+    for name in [name for vm in vms for name in a.volumes_named(vm)]:
+        a.kedge("volume", "rm", name)
 
 
 # --- the site ---

@@ -30,6 +30,7 @@ import reference_site  # noqa: E402
 import model_disks  # noqa: E402
 
 POOL, TARGET = "second", "vault"
+SYSTEMS = "v1", "v2"  # images for system disks
 IMAGES = ".img", ".pool"  # of the two pools
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
@@ -41,7 +42,8 @@ ALERTS_OF_ONE_NODE = {"volume-degraded", "vm-no-failover", "snapshots-degraded"}
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|run/fetch\.sock|"
-                       r"(started|pki/(keyring|trust)|pool-notes/.*\.speeds|.*volumes/\.(spare|snapshots-owner))$")
+                       r"(started|pki/(keyring|trust|web\.(crt|key))|pool-notes/.*\.speeds|"
+                       r".*volumes/\.(spare|snapshots-owner))$")
 # Likewise for descriptors: of the first guest network, of the first snapshot, and the links between engines.
 OPENED_ONCE = {"kedged has anon_inode:[eventfd] open": 1, "kedged has /memfd:reserve (deleted) open": 1,
                "kedge-vol has socket open": 2, "kedge-fds has socket open": 2}
@@ -113,6 +115,9 @@ class Site:
         self.settle()
         self.when_new = self.inventory()
         self.when_new.update({f"n{i}: {what}": n for i in self.hosts for what, n in OPENED_ONCE.items()})
+        for size, name in enumerate(SYSTEMS, 1):
+            pathlib.Path(self.c.root, name).write_bytes(bytes(size * 4096))
+            self.c.command(self.first, "image", "add", name, f"{self.c.root}/{name}")
 
     @property
     def present(self):
@@ -362,7 +367,8 @@ class Site:
     # --- after deleting everything ---
 
     def delete_remaining(self):
-        commands = [(kind, "rm", row["name"]) for kind in ("vm-set", "vm", "volume") for row in self.rows(kind)]
+        commands = [(kind, "rm", row["name"]) for kind in ("vm-set", "vm", "volume", "image")
+                    for row in self.rows(kind)]
         commands += [("backup", "rm", row["repository"], "--target", row["target"]) for row in self.rows("backup")]
         for command in commands:
             yield f"{command}: {self.c.command(self.first, *command, '--yes', check=False).stderr}"
