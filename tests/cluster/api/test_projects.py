@@ -569,8 +569,10 @@ class Quotas(Case):
         self.ok(member, "delete", kind="vm", name="mayfly")
         self.assertIn("mayfly", str(self.ok(member, "events")))
         self.ok(self.admin, "delete", kind="project", name="brief")
-        self.refuses("denied", member, vm("mayfly"))
-        self.assertEqual(self.ok(self.team("brief"), "events")["events"], [])
+        error, _ = self.call(member, "resource.apply", {"documents": [vm("mayfly")]})
+        self.assertIn(error["symbol"], ("denied", "not-found"))  # its certificate is revoked, and its project is gone
+        self.put(self.admin, project("brief"))
+        self.assertEqual(self.ok(self.issue("heir-of-brief", "operator", "brief"), "events")["events"], [])
 
     def test_a_new_vm_inherits_no_failovers(self):
         """Without guests nothing fails over, so the timelines are written to a node's file."""

@@ -25,11 +25,14 @@ KEY = "A" * 43 + "="
 VAULT = {"type": "vault", "url": URL, "key": "k", "secret": "holder"}
 HOLDERS = [{"kind": kind, "name": "holder", **fields} for kind, fields in {
     "secret": {"value": KEY}, "network": {"managed": True, "encrypt": False}, "volume": {"size": "1MiB"},
+    "vm": {"memory": "64MiB", "run": False, "networks": []},
     "device": {"type": "usb", "nodes": {"n1": {"id": "ffff:fffe"}}}, "key-provider": VAULT, "project": {},
     "identity-provider": test_resources.EXTRA["identity-provider"]}.items()]
-# What a template cannot have, containers, which need a registry (test_builds.py), and what only the network lan has.
+# What a template cannot have, containers, which need a registry (test_builds.py), what only the network lan has,
+# and the UUID that the cluster fills in.
 EXCLUDED = r"vm-set\.template\.(networks\.(address|mac|prefix|gateway|dns|search)|disks\.volume|passthrough|" \
-           r"bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container|network\.managed-range"
+           r"bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container|network\.managed-range|" \
+           r"role-grant\.vm-id"
 
 
 def bases(root, certificate, key):

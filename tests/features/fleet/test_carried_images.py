@@ -23,12 +23,14 @@ class Handler(http.server.SimpleHTTPRequestHandler):
         pass
 
 
-class Images(test_rollouts.Case):
+class Case(test_rollouts.Case):
+    """Each case has a hub of its own, whose only site is its shop."""
+
     slow = True
 
     def setUp(self):
         super().setUp()
-        os.makedirs(self.c.root + "/www", exist_ok=True)
+        os.mkdir(self.c.root + "/www")
         self.server = self.enterContext(http.server.ThreadingHTTPServer(
             ("127.0.0.1", 0), functools.partial(Handler, directory=self.c.root + "/www")))
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
@@ -55,6 +57,8 @@ class Images(test_rollouts.Case):
     def wait_reason(self, text):
         self.c.wait_for(lambda: text in str(self.c.kedge(1, "fleet", "status")["rollouts"]), 60, text, poll=0.2)
 
+
+class Images(Case):
     def test_a_new_image_replaces_the_system_disk_and_a_revert_restores_it(self):
         self.policy(window="{0:02}:00-{0:02}:30".format((time.gmtime().tm_hour + 12) % 24))
         self.apply(self.version(1))
@@ -89,6 +93,8 @@ class Images(test_rollouts.Case):
         self.assertRegex(self.apply(wrong, wait=True, check=False).stderr, "(?i)checksum|sha-?256")
         self.assertEqual(self.shop.vm(1, "till")["state"], "running")
 
+
+class LeftoverDisks(Case):
     def test_a_vm_that_the_site_has_deleted_does_not_get_its_old_disks(self):
         self.apply(self.version(1), wait=True)
         first = self.volumes()
