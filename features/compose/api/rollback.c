@@ -96,7 +96,8 @@ static void found_cb(void *ctx, const struct reply *reply)
 		s->looks_inside = false;
 		search_next(s);
 	} else if (reply->error.code) {
-		refuse(s, reply, " (if the service is newer, remove it with kedge vm rm)");
+		/* Only the point of an earlier VM shows that the name is not mistyped. */
+		refuse(s, reply, s->next > 0 ? " (if the service is newer, remove it with kedge vm rm)" : "");
 	} else {
 		pack_map(&s->p);
 		call_pack(&s->p, ARGS(ARG_STR("vm", (const char *)s->vms.data + s->next), ARG_ALL(address),
