@@ -69,7 +69,7 @@ PUBLIC_HEADERS = {"agent/api/cluster/removals.h": "agent", "store/cluster/remova
                   "agent/config.h": "api", "agent/job/attempt.h": "api",
                   "agent/node/pools.h": "host", "agent/node/risk.h": "api",
                   "agent/node/started.h": "agent", "agent/scheduler/disks.h": "node", "agent/scheduler/holds.h": "api",
-                  "store/vms/home.h": "api", "agent/scheduler/stranded.h": "node"}
+                  "store/vms/home.h": "api", "agent/scheduler/stranded.h": "node", "hypervisor/interface.h": "host"}
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
