@@ -84,6 +84,7 @@ class Typed(harness.ClusterCase):
                                   check=False, timeout=60)
 
         self.c.apply(1, stand_ins.text_of(stand_ins.vm("saved", disks=[stand_ins.disk("root", replicas=1)], run=False)))
+        self.addCleanup(self.c.wait_for, lambda: not self.c.kedge(1, "volume", "ls")["volumes"], 60, "the erasure")
         self.addCleanup(self.c.command, 1, "vm", "erase", "saved", "--after", "0", "--snapshots", "--yes")
         self.c.wait_for(lambda: self.c.command(1, "snapshot", "create", "saved", "2001-01-01"), 60, "a snapshot")
         taken = datetime.datetime.fromisoformat(self.c.kedge(1, "snapshot", "ls", "saved")["snapshots"][0]["time"])
