@@ -19,5 +19,14 @@
 #define FEATURE_CONSOLE_ROLE    23 /* a grant can be for one VM, for console and power, and can expire */
 #define FEATURE_ENDED_LOGINS    23 /* credentials end with their project, and with a disabled user */
 #define FEATURE_FLEET_RUNS      23 /* rings hold for each run of a rollout, and a revert is bound to its documents */
+#define FEATURE_LIVING_VOTES    23 /* the votes of absent members pass to a node, and old replicas expire */
+#define FEATURE_CLIENT_TRIALS   23 /* a trial of a network uses TCP, UDP and full-size frames */
+#define FEATURE_GUEST_CLOCKS    23 /* guests get the cluster's time and one time zone */
+#define FEATURE_MANY_POINTS     23 /* a repository's state does not grow with its points */
+#define FEATURE_TARGET_CHANGES  23 /* a target is reset, copied or rotated, and reports its bucket's rules */
+#define FEATURE_DISK_RESTORE    23 /* one disk is restored alone, and backups can be paused */
+#define FEATURE_EXPIRED_TOKENS  23 /* expired tokens are deleted */
+#define FEATURE_SAME_MACHINE    23 /* a VM has serial numbers, DMI data, a CPU model and a boot for once */
+#define FEATURE_SITE_ROUTINE    23 /* a site changes its subnet */
 
 #endif
