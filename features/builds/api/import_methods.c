@@ -5,6 +5,7 @@
 #include "features/builds/api/feature.h"
 
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/apply_place.h"
 #include "store/backups/restore.h"
 
 #include <string.h>
@@ -82,6 +83,7 @@ static void lock_disks(const struct store_job *job, const struct msgpack_object 
 
 int method_import_begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
+	static usec_t report_deadline;
 	const struct msgpack_object *plan = unpack_key(params, "plan");
 	struct store_restoring rows[VM_DISKS_MAX];
 	struct import_spec import = {0};
@@ -95,6 +97,8 @@ int method_import_begin(struct api *api, const struct msgpack_object *params, st
 	}
 	if (store_restoring(api->store, job.id, rows) > 0) /* the request was repeated */
 		return 0;
+	if (place_awaits_node(api, &report_deadline)) /* else placement passes over a node that has just started */
+		return err_set(e, PROTO_E_UNREACHABLE, "a node has not reported its storage yet");
 	c->preferred_nodes = node_set_of(job.node);
 	if (imports_apply(api, &import, plan, c, e) < 0 || check_new(api, c, e) < 0)
 		return e->code;
