@@ -94,7 +94,8 @@ static void pack_file(struct pack *p, const char *key, const char *path, const c
 static void pack_vm(struct pack *p, const struct vm_spec *vm, const struct shape_files *files)
 {
 	pack_kv_u64(p, "vcpus", vm_spec_vcpus(vm));
-	pack_kv_u64(p, "memory", vm_spec_memory(vm));
+	if (vm->memory || vm->size[0])
+		pack_kv_u64(p, "memory", vm_spec_memory(vm));
 	if (kind_said(&vm_kind, vm, "run"))
 		pack_kv_bool(p, "run", vm->run);
 	pack_file(p, "kernel", vm->boot.kernel, "kernel_digest", files->digest(files->ctx, vm->boot.kernel));

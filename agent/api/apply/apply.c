@@ -18,6 +18,7 @@
 #include "agent/api/vms/networks.h"
 #include "agent/api/vms/pause.h"
 #include "agent/api/apply/spec.h"
+#include "proto/resource/presets.h"
 
 #include "agent/api/objects/vm_nics.h"
 #include "hypervisor/hypervisor.h"
@@ -75,12 +76,25 @@ static bool get_u32(const struct msgpack_object *doc, const char *key, uint32_t 
 	return true;
 }
 
+static bool has_boot_source(const struct msgpack_object *doc)
+{
+	char kernel[PATH_BYTES_MAX];
+
+	return apply_disks_count(doc) + unpack_count(unpack_key(doc, "cdrom")) > 0 ||
+	       (unpack_key(doc, "kernel") &&
+		(!unpack_str(unpack_key(doc, "kernel"), kernel, sizeof kernel) || kernel[0]));
+}
+
 /* These two return what is wrong, or NULL. */
 static const char *read_size(const struct msgpack_object *doc, struct command_vm_put *v)
 {
+	const struct msgpack_object *memory = unpack_key(doc, "memory");
+
 	if (!get_u32(doc, "vcpus", &v->vcpus) || v->vcpus < 1 || v->vcpus > VCPUS_MAX)
 		return "vcpus must be from 1 to 255";
-	if (!unpack_u64(unpack_key(doc, "memory"), &v->memory_bytes) || v->memory_bytes < MEMORY_BYTES_MIN ||
+	if (!memory && !unpack_key(doc, "container") && !has_boot_source(doc))
+		return "a VM with nothing to boot needs the key 'memory'";
+	if ((memory && !unpack_u64(memory, &v->memory_bytes)) || v->memory_bytes < MEMORY_BYTES_MIN ||
 	    v->memory_bytes > MEMORY_BYTES_MAX)
 		return "memory must be from 32 MiB to 4 TiB";
 	return NULL;
@@ -100,11 +114,14 @@ static const char *read_boot(const struct msgpack_object *doc, const struct comm
 	return NULL;
 }
 
-/* Whether it shall run is left as it is where the document does not say it. @old: NULL for a new VM, which runs. */
+/* A VM keeps its memory and its `run` where the document omits them. @old: NULL for a new VM, which runs. */
 static int read_document(struct api *api, const struct msgpack_object *doc, const char *where,
 			 const struct command_vm_put *old, struct command_vm_put *ret, struct err *e)
 {
-	struct command_vm_put v = {.vcpus = 1, .run = !old || old->run, .priority = APPLY_PRIORITY_USUAL};
+	struct command_vm_put v = {.vcpus = 1,
+				   .memory_bytes = old ? old->memory_bytes : PRESET_MEMORY_BYTES,
+				   .run = !old || old->run,
+				   .priority = APPLY_PRIORITY_USUAL};
 	const char *wrong = NULL;
 
 	if (!unpack_str(unpack_key(doc, "name"), v.name, sizeof v.name) || !name_is_valid(v.name))

@@ -33,8 +33,10 @@ class Defaults(unittest.TestCase):
 
         self.c.wait_for(lambda: self.c.command(1, "volume", "set", "file.root", "size=4MiB", "--wait"), 30,
                         "the volume is initialized, and grows")
+        self.c.command(1, "vm", "set", "file", "memory=8GiB")
         self.c.apply(1, text)
-        self.assertEqual(self.spec("file")["disks"][0]["size"], 4 << 20)
+        self.api.ok("PUT", "/v1/vms/file", document)
+        self.assertEqual((self.spec("file")["memory"], self.spec("file")["disks"][0]["size"]), (8 << 30, 4 << 20))
 
         for fields, field in ({}, "memory"), ({"disks": [{"name": "root"}]}, "disks.0.size"):
             error = self.api.request("PUT", "/v1/vms/rest", {"kind": "vm", "run": False, **fields}).error
