@@ -77,6 +77,14 @@ void node_explained(struct node *n)
 	n->explaining = (struct explaining){0};
 }
 
+bool node_awaits_turn(struct node *n, const char *vm)
+{
+	const struct store_vm *row = n->rules.is_used ? node_find_vm(n, vm) : nullptr;
+	const struct scheduler_view *view = row ? node_view_to_explain(n) : nullptr;
+
+	return view && scheduler_awaited(view, &view->vms[row - n->vms]);
+}
+
 bool node_waits_by_rule(struct node *n, const char *vm)
 {
 	const struct store_vm *row = n->rules.is_used ? node_find_vm(n, vm) : NULL;

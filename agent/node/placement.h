@@ -46,6 +46,8 @@ void node_view_awaited(const struct node *n, const struct store_vm *row, struct 
 const struct scheduler_view *node_view_to_explain(struct node *n);
 /* Would a majority of the voters be up without @failed? */
 bool node_keeps_quorum(struct node *n, node_set_t failed);
+/* Is @vm waiting for its turn in the start order? That wait ends with its after-timeout. */
+bool node_awaits_turn(struct node *n, const char *vm);
 /* Is @vm waiting for its turn in the start order, or a preemptible VM without a node? */
 bool node_waits_by_rule(struct node *n, const char *vm);
 

@@ -26,6 +26,7 @@ struct uplink {
 		usec_t retry_at, backoff;              /* while the offer waits for a job */
 		usec_t outdated_since;                 /* since when only restarts are missing; 0: that is not so */
 		bool is_updating;                      /* a host update of the rollout is not complete */
+		bool awaits_turn;                      /* a VM waits as its start order asks */
 		char doubt[REASON_BYTES_MAX];          /* an alert that must clear */
 		char restarted[FLEET_ALERT_SET_BYTES]; /* a checksum and a space for each VM */
 	} soaks[FLEET_ROLLOUTS_MAX];
@@ -112,8 +113,6 @@ bool uplink_find_drift(struct uplink *u, struct fleet_record *r, const struct ta
 
 /* uplink_alerts.c: the alerts before a version is applied. */
 void uplink_note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALERT_SET_BYTES]);
-/* A policy of the rollout only reveals violations, so its alert is no fault. */
-void uplink_accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES]);
 /* FLEET_ALERTED, with the alert in @ret. Otherwise FLEET_PASSED, or FLEET_SOAKING if an alert extends the soak, which
  * is in @ret if it must clear. Once
  * @is_due, earlier versions and other objects have had their time to recover. */

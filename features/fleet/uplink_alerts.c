@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which alerts of a site are the fault of a rollout. */
 #include "features/fleet/uplink.h"
-#include "features/policy/kinds/policy.h"
 #include "features/updates/kinds/host_update.h"
 
 #include <stdio.h>
@@ -9,25 +8,15 @@
 
 #define MARK_BYTES 10
 
-struct alert_id {
-	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
-};
-
-static void write_mark(const struct alert_id *key, char ret[MARK_BYTES])
+static void write_mark(const struct msgpack_object *alert, char ret[MARK_BYTES])
 {
-	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, key, sizeof *key));
-}
-
-/* False: the alert is about the fleet itself, or a scan has only revealed it. */
-static bool mark_of(const struct msgpack_object *alert, char ret[MARK_BYTES])
-{
-	struct alert_id key = {0};
+	struct {
+		char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
+	} key = {0};
 
 	(void)unpack_str(unpack_key(alert, "code"), key.code, sizeof key.code);
 	(void)unpack_str(unpack_key(alert, "object"), key.object, sizeof key.object);
-	write_mark(&key, ret);
-	return strncmp(key.code, "fleet-", strlen("fleet-")) != 0 &&
-	       strncmp(key.code, "vulnerabilities-", strlen("vulnerabilities-")) != 0;
+	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, &key, sizeof key));
 }
 
 /* Alerts that do not fit will count as new. */
@@ -35,20 +24,7 @@ void uplink_note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALER
 {
 	ret[0] = '\0';
 	for (size_t i = 0; i < unpack_count(alerts) && strlen(ret) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++)
-		(void)mark_of(unpack_at(alerts, i), ret + strlen(ret));
-}
-
-void uplink_accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES])
-{
-	for (size_t i = 0; i < unpack_count(changes) && strlen(marks) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++) {
-		struct alert_id key = {.code = "policy-violated"};
-		char kind[NAME_BYTES_MAX] = "";
-
-		(void)unpack_str(unpack_key(unpack_at(changes, i), "kind"), kind, sizeof kind);
-		(void)unpack_str(unpack_key(unpack_at(changes, i), "name"), key.object, sizeof key.object);
-		if (strcmp(kind, policy_kind.name) == 0)
-			write_mark(&key, marks + strlen(marks));
-	}
+		write_mark(unpack_at(alerts, i), ret + strlen(ret));
 }
 
 static bool is_about_node(const struct msgpack_object *alert)
@@ -68,20 +44,15 @@ static bool is_part(const char *object, const char *kind, const char *name)
 						 (object[n] == '-' && strcmp(kind, "vm-set") == 0));
 }
 
-/* An alert about redundancy describes the site, even if it names an object of the rollout. */
 static bool is_own(const struct fleet_record *r, const struct msgpack_object *alert)
 {
-	static const char advisory[] = " volume-degraded vm-no-failover backup-key-not-exported ";
-	char code[NAME_BYTES_MAX] = "", object[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
-	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	char object[NAME_BYTES_MAX] = "", kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 	const char *list = r->objects;
 
 	if (is_about_node(alert))
 		return strstr(list, HOST_UPDATE_KIND " ") != NULL;
-	(void)unpack_str(unpack_key(alert, "code"), code, sizeof code);
 	(void)unpack_str(unpack_key(alert, "object"), object, sizeof object);
-	(void)snprintf(word, sizeof word, " %s ", code);
-	for (int n = 0; !strstr(advisory, word) && sscanf(list, "%63s %63s %n", kind, name, &n) == 2; list += n)
+	for (int n = 0; sscanf(list, "%63s %63s %n", kind, name, &n) == 2; list += n)
 		if (is_part(object, kind, name))
 			return true;
 	return false;
@@ -91,7 +62,8 @@ static bool is_new(const struct fleet_record *r, const struct msgpack_object *al
 {
 	char mark[MARK_BYTES];
 
-	return mark_of(alert, mark) && (!strstr(r->before, mark) || (is_due && !strstr(r->tolerated, mark)));
+	write_mark(alert, mark);
+	return !unpack_key(alert, "advisory") && (!strstr(r->before, mark) || (is_due && !strstr(r->tolerated, mark)));
 }
 
 /* An alert that the cluster has not recorded yet may be transient. One that a node's trouble may have caused neither

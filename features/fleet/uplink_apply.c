@@ -242,8 +242,6 @@ int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t,
 	if (prepare(u, r, t, e) < 0)
 		return e->code;
 	changes = unpack_key(submit(u, t, SUBMIT_APPLY, &answer), "changes");
-	uplink_accept_policies(changes, r->before);
-	uplink_accept_policies(changes, r->tolerated);
 	memcpy(earlier, r->objects, sizeof earlier);
 	if (!answer.error.code) /* even if it had only host updates, and so nothing to apply */
 		r->objects[0] = '\0';

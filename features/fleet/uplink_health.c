@@ -74,7 +74,7 @@ static struct verdict judge(const struct msgpack_object *object, const char *res
 	return v;
 }
 
-static struct verdict find_worst(struct uplink *u, const char *list, const char *restarted, bool *ret_is_updating)
+static struct verdict find_worst(struct uplink *u, const char *list, struct soak *soak)
 {
 	const struct msgpack_object *objects;
 	const char *all = list;
@@ -94,14 +94,16 @@ static struct verdict find_worst(struct uplink *u, const char *list, const char 
 	}
 	pack_end(&p);
 	objects = unpack_key(uplink_call(u, "report", NET_ROLE_ADMIN, "resource.health", &p, &answer), "objects");
-	*ret_is_updating = !objects && strstr(all, HOST_UPDATE_KIND " ");
+	soak->awaits_turn = false;
+	soak->is_updating = !objects && strstr(all, HOST_UPDATE_KIND " ");
 	if (!objects) {
 		worst = (struct verdict){RANK_BUSY, "health", "unknown", ""};
 		text_fit(worst.reason, sizeof worst.reason, answer.error.text);
 	}
 	for (size_t i = 0; i < unpack_count(objects); i++) {
-		v = judge(unpack_at(objects, i), restarted);
-		*ret_is_updating |= v.rank != RANK_READY && strcmp(v.kind, HOST_UPDATE_KIND) == 0;
+		v = judge(unpack_at(objects, i), soak->restarted);
+		soak->awaits_turn |= unpack_key(unpack_key(unpack_at(objects, i), "health"), "awaits_turn") != nullptr;
+		soak->is_updating |= v.rank != RANK_READY && strcmp(v.kind, HOST_UPDATE_KIND) == 0;
 		if (v.rank > worst.rank)
 			worst = v;
 	}
@@ -131,7 +133,7 @@ static void restart(struct uplink *u, struct soak *soak, struct verdict *vm)
 bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret)
 {
 	struct soak *soak = &u->soaks[r - u->records];
-	struct verdict v = find_worst(u, r->objects, soak->restarted, &soak->is_updating);
+	struct verdict v = find_worst(u, r->objects, soak);
 	usec_t now = clock_boottime();
 	char text[sizeof v + 4] = "";
 

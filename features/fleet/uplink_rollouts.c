@@ -41,7 +41,7 @@ static bool watch_objects(struct uplink *u, struct fleet_record *r)
 	}
 	if (!now.text[0])
 		text_fit(now.text, sizeof now.text, u->soaks[r - u->records].doubt);
-	if (now.wants_permit || u->soaks[r - u->records].is_updating)
+	if (now.wants_permit || u->soaks[r - u->records].is_updating || u->soaks[r - u->records].awaits_turn)
 		u->soaks[r - u->records].applied = clock_boottime();
 	if (now.text[0] || r->result.text[0])
 		u->soaks[r - u->records].began = clock_boottime();

@@ -178,7 +178,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.remedy = "see `kedge network ls` for the affected nodes",
 	},
 	[ALERT_NETWORK_UNENCRYPTED] = {
-		.code = "network-unencrypted", .legacy_key = "cipher", .severity = ALERT_WARNING,
+		.code = "network-unencrypted", .legacy_key = "cipher", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "VXLAN traffic of a managed network crosses the LAN unencrypted.",
 		.remedy = "make sure that every node has wireguard-tools and a kernel with WireGuard, then apply "
 			  "the network with `encrypt: true`",
@@ -203,7 +203,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.object_kind = "vm",
 	},
 	[ALERT_VM_NO_FAILOVER] = {
-		.code = "vm-no-failover", .legacy_key = "apart", .severity = ALERT_WARNING,
+		.code = "vm-no-failover", .legacy_key = "apart", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "No other node has both in-sync replicas of all the VM's disks and enough free memory.",
 		.remedy = "wait for its volumes to resync, add memory, or stop another VM",
 		.object_kind = "vm",
@@ -298,7 +298,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.remedy = "see `journalctl -u kedge-vol` on NAME and check its disks with `smartctl -a`",
 	},
 	[ALERT_VOLUME_DEGRADED] = {
-		.code = "volume-degraded", .legacy_key = "volume", .severity = ALERT_WARNING,
+		.code = "volume-degraded", .legacy_key = "volume", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The volume has fewer in-sync replicas than configured, or a replica reports an error. "
 			 "Replicas resync automatically when their nodes are up. If the only remaining replica is "
 			 "a copy that may be stale, and you know that it is the newest, stop the VM or export and "

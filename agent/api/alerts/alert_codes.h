@@ -76,6 +76,9 @@ struct alert_type {
 	const char *remedy;           /* shown with the alert; NAME stands for its object */
 	const char *resolved;         /* event text when it clears; NULL: "resolved: " and the alert's text */
 	const char *object_kind;      /* members of a project see it for their objects of this kind; NULL: never */
+	/* It describes the site or a deliberate choice. Any other new alert fails the fleet rollout whose object it
+	 * names. */
+	bool is_advisory;
 };
 
 extern const struct alert_type core_alerts[];

@@ -3,6 +3,7 @@
 #include "agent/api/alerts/routine.h"
 
 #include "agent/api/alerts/alert_codes.h"
+#include "agent/node/placement.h"
 
 #include <string.h>
 
@@ -110,6 +111,8 @@ bool routine_vm_is_starting(struct api *api, const struct store_vm *vm, const ch
 {
 	if (vm->fails > 0)
 		return false;
+	if (strcmp(state, "running") != 0 && node_awaits_turn(api->node, vm->spec.name))
+		return true;
 	if (vm->owner == 0)
 		return routine_vm_is_provisioning(api, vm) || (!waits[0] && is_within(vm->since, GRACE));
 	return strcmp(state, "starting") == 0 && is_within(vm->since, waits[0] ? GRACE_BLOCKED : GRACE);

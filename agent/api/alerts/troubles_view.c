@@ -13,6 +13,7 @@ struct alert_row {
 	const struct silence *silence;
 	const char *code, *severity, *cause_code, *symptom_of;
 	usec_t since;
+	bool is_advisory;
 };
 
 #define S struct alert_row
@@ -36,6 +37,7 @@ static const struct result_key alert_keys[] = {
 	{"symptom_of", RESULT_STRING | OR_ABSENT, FROM(symptom_of),
 	 .help = "the code of the alert that reports the same fault of this object"},
 	{"silence", RESULT_OBJECT | OR_ABSENT, BEHIND(silence), .of = &silence_result},
+	{"advisory", RESULT_BOOLEAN | OR_ABSENT, FROM(is_advisory), .help = "it never fails a fleet rollout"},
 	{0},
 };
 #undef S
@@ -68,6 +70,7 @@ static void put_alert(const struct troubles *all, const struct trouble *t, const
 		.cause = cause,
 		.silence = store_silence_of(&all->silences, t->key, silence_severity(t, all->known, all->n_known)),
 		.code = t->code->code,
+		.is_advisory = t->code->is_advisory,
 		.severity = t->severity == ALERT_CRITICAL ? "critical" : "warning",
 		.cause_code = cause ? alert_code_of_key(cause->key)->code : nullptr};
 

@@ -4,6 +4,7 @@
 #include "agent/api/objects/effects.h"
 #include "agent/api/kinds.h"
 #include "agent/api/objects/readiness.h"
+#include "agent/node/placement.h"
 #include "agent/api/apply/spec.h"
 #include "agent/api/objects/views.h"
 #include "agent/api/vms/system_disk.h"
@@ -94,6 +95,7 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 		readiness_wait(r, NEEDS_NOTHING, "%s%s%s", state, reason[0] ? ": " : "", reason);
 	else if (vm->spec.run)
 		judge_guest(api, vm, r);
+	r->awaits_turn = r->state != READINESS_READY && node_awaits_turn(api->node, name);
 	if (vm->spec.run && vm->fails >= CRASHES &&
 	    (strcmp(state, "running") != 0 || clock_cluster() < vm->since + RECOVERY))
 		readiness_fail(r, NEEDS_NOTHING, "restarting after %u failures in a row: %s", vm->fails, vm->reason);

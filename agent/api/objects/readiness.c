@@ -87,6 +87,7 @@ void readiness_include(struct readiness *whole, struct api *api, const struct ki
 		return;
 	readiness_wait(whole, part.need, "%s %s: %s", ops->kind->name, name, part.reason);
 	whole->state = part.state;
+	whole->awaits_turn = part.awaits_turn;
 }
 
 static void put_state(const void *row, struct result_out *out)
@@ -111,6 +112,7 @@ static const struct result_key readiness_keys[] = {
 	{"needs", RESULT_STRING | OR_NULL, .put = put_need, .values = "restart|resume|others|repair",
 	 .help = "set if waiting does not help"},
 	{"revision", RESULT_INTEGER | OR_NULL, FROM(in_effect), .help = "the revision that is in effect"},
+	{"awaits_turn", RESULT_BOOLEAN | OR_ABSENT, FROM(awaits_turn), .help = "it waits as its start order asks"},
 	{0},
 };
 #undef S

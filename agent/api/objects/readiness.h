@@ -23,6 +23,7 @@ struct readiness {
 	uint64_t revision;  /* of the definition */
 	uint64_t in_effect; /* the revision that runs; 0: none, several or unknown */
 	char reason[ANSWER_BYTES_MAX];
+	bool awaits_turn; /* in a start order, which @reason says too */
 };
 
 /* For kind_ops.readiness. Both clear @in_effect. */

@@ -75,14 +75,14 @@ const struct alert_type backup_alerts[] = {
 		.resolved = "no longer fails its test",
 	},
 	[ALERT_BACKUP_TARGET_FILLING] = {
-		.code = "backup-target-filling", .severity = ALERT_WARNING,
+		.code = "backup-target-filling", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The target's [storage](../guides/backups.md#free-space) is 90% full, or is expected to be within 21 days.",
 		.remedy = "enlarge it, or free space there, first in its recycle bin and its own snapshots; then run "
 			  "`kedge backup-target test NAME`",
 		.resolved = "has enough free space again",
 	},
 	[ALERT_BACKUP_TARGET_RECYCLING] = {
-		.code = "backup-target-recycling", .severity = ALERT_WARNING,
+		.code = "backup-target-recycling", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The share has a [recycle bin](nas.md#recycle-bins) that keeps deleted files, or one that cannot be "
 			 "checked. A shorter retention would lose points, and free no space.",
 		.remedy = "turn the recycle bin off on the NAS, remove or rename its directory, then run `kedge backup-target test NAME`",
@@ -129,7 +129,7 @@ const struct alert_type backup_alerts[] = {
 		.object_kind = "vm",
 	},
 	[ALERT_BACKUP_KEY_NOT_EXPORTED] = {
-		.code = "backup-key-not-exported", .severity = ALERT_WARNING,
+		.code = "backup-key-not-exported", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The target's key exists only in this cluster. If the cluster is lost, its backups cannot be read.",
 		.remedy = "store the output of `kedge backup key export NAME` outside the cluster",
 		.resolved = "no longer has an unexported key",

@@ -36,11 +36,13 @@ enum { ALERT_SECRET_EXPIRES, ALERT_TRUSTED_CA_EXPIRES };
 static const struct alert_type alerts[] = {
 	{.code = "secret-expires",
 	 .severity = ALERT_WARNING,
+	 .is_advisory = true,
 	 .cause = "A secret that is in use [expires](../guides/secrets.md#expiry) within 21 days, or has expired.",
 	 .remedy = "store a new value with `kedge secret set NAME value=-`, and update `expires` if it is set",
 	 .object_kind = "secret"},
 	{.code = "trusted-ca-expires",
 	 .severity = ALERT_WARNING,
+	 .is_advisory = true,
 	 .cause = "All certificates in the `ca` of an audit target, identity provider, key provider or source expire "
 		  "within 21 days, or have expired.",
 	 .remedy = "add the server's next CA certificate to `ca`"},

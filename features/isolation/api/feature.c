@@ -107,6 +107,7 @@ enum { ISOLATED, UNCONFIRMED };
 static const struct alert_type alerts[] = {
 	[ISOLATED] = {.code = "vm-isolated",
 		      .severity = ALERT_WARNING,
+		      .is_advisory = true,
 		      .cause = "The VM is [isolated](../guides/isolation.md).",
 		      .remedy = "once it is safe, run `kedge vm reconnect NAME`",
 		      .object_kind = "vm"},

@@ -16,7 +16,7 @@ const struct alert_type planning_alerts[] = {
 		.remedy = "see `kedge balance`, and run `kedge balance --apply`",
 	},
 	[ALERT_BUDGET_WARNING] = {
-		.code = "budget-warning", .severity = ALERT_WARNING,
+		.code = "budget-warning", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "This month's cost has reached the [budget's](../guides/planning.md#budgets) `warn-at`, there is no price list, or its selector matches nothing.",
 		.remedy = "see `kedge usage` and `kedge advise`",
 	},

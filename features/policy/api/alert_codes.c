@@ -5,7 +5,7 @@
 /* clang-format off */
 const struct alert_type policy_alerts[] = {
 	[ALERT_POLICY_VIOLATED] = {
-		.code = "policy-violated", .severity = ALERT_WARNING,
+		.code = "policy-violated", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "An object without an exemption does not meet the [policy](../guides/policies.md).",
 		.remedy = "see `kedge compliance report`",
 	},

@@ -20,23 +20,23 @@ static const char *const verdict_names[VERDICTS] = {"clean", "vulnerable", "unkn
 /* clang-format off */
 const struct alert_type scans_alerts[] = {
 	[ALERT_HIGH] = {
-		.code = "vulnerabilities-high", .severity = ALERT_CRITICAL,
+		.code = "vulnerabilities-high", .severity = ALERT_CRITICAL, .is_advisory = true,
 		.cause = "The last [scan](../guides/vulnerabilities.md) found a system that lacks a fix of high severity.",
 		.remedy = "update and reboot the systems in `kedge compliance vulnerabilities`, and scan again",
 	},
 	[ALERT_FOUND] = {
-		.code = "vulnerabilities-found", .severity = ALERT_WARNING,
+		.code = "vulnerabilities-found", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The last scan found a system that lacks a fix of lower severity, down to `alert-from`.",
 		.remedy = "update and reboot the systems in `kedge compliance vulnerabilities`, and scan again",
 	},
 	[ALERT_UNKNOWN] = {
-		.code = "vulnerabilities-unknown", .severity = ALERT_WARNING,
+		.code = "vulnerabilities-unknown", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "A node or a running VM could not be scanned, is out of support, or has no result that is "
 			 "newer than `max-age`.",
 		.remedy = "see the reason in `kedge compliance vulnerabilities`; exclude other guests with match-labels",
 	},
 	[ALERT_UNFIXED] = {
-		.code = "vulnerabilities-unfixed", .severity = ALERT_WARNING,
+		.code = "vulnerabilities-unfixed", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The last scan found a vulnerability of high severity for which Debian has no fix yet.",
 		.remedy = "see `kedge compliance vulnerabilities --json`; remove the package, or limit access to it",
 	},

@@ -193,9 +193,9 @@ const struct alert_type updates_alerts[] = {
 		   .severity = ALERT_WARNING,
 		   .cause = "The node has not reached its repositories or its update server for three days.",
 		   .remedy = "check its network and repositories, then run `kedge node versions --refresh`"},
-	/* With this prefix, it does not stop the rollout that reveals it. */
 	[BACKPORT] = {.code = "vulnerabilities-qemu",
 		      .severity = ALERT_WARNING,
+		      .is_advisory = true,
 		      .cause = "The node's QEMU is from [Debian 12's "
 			       "backports](../guides/install.md#backports-on-debian-12), which get no security fixes.",
 		      .remedy = "upgrade NAME to Debian 13"},
@@ -213,6 +213,7 @@ const struct alert_type updates_alerts[] = {
 		     .remedy = "run `kedge node update --all`, and add `--schedule` to repeat that"},
 	[OLD_IMAGE] = {.code = "vulnerabilities-old-image",
 		       .severity = ALERT_WARNING,
+		       .is_advisory = true,
 		       .cause = "The node's [host image](../guides/host-image.md#updates) is 60 days old, and lacks "
 				"every security fix since then.",
 		       .remedy = "publish a newer image, and run `kedge node update --all`"},

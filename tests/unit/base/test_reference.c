@@ -115,8 +115,9 @@ static void print_subjects(struct buf *page)
 			   s->intro);
 		for (size_t i = 0; (t = alert_type_at(i)); i++)
 			if (subject_of(t->code) == s)
-				buf_printf(page, "| `%s` | %s | %s | %s |\n", t->code,
-					   t->severity == ALERT_CRITICAL ? "critical" : "warning", t->cause, t->remedy);
+				buf_printf(page, "| `%s` | %s%s | %s | %s |\n", t->code,
+					   t->severity == ALERT_CRITICAL ? "critical" : "warning",
+					   t->is_advisory ? ", advisory" : "", t->cause, t->remedy);
 	}
 }
 
@@ -132,8 +133,10 @@ static void alerts_page_is_current(void **)
 		   "1 (warning), 2 (critical) or 3 (no response).\n\n"
 		   "An alert that lasts 5 s is recorded in `kedge events` when it starts and when it clears;\n"
 		   "`since` is null until it is recorded. NAME below stands for the alert's `object`.\n"
-		   "A [consequence](monitoring.md#causes-and-consequences) of another alert also has `caused_by`.\n\n"
-		   "Routine work raises no alert: a VM may take 60 s to start, and a new volume 60 s plus 1 s per\n"
+		   "A [consequence](monitoring.md#causes-and-consequences) of another alert also has `caused_by`.\n"
+		   "An advisory alert never fails a [fleet rollout](../guides/fleet.md#progress-through-the-rings).\n\n"
+		   "Routine work raises no alert: a VM may wait for its start order and take 60 s to start, and a new "
+		   "volume 60 s plus 1 s per\n"
 		   "10 MiB of its image to initialize and sync. For 60 s after a node joins, its startup is shown\n"
 		   "but not recorded.\n\n",
 		   "the files alert_codes.c");
