@@ -337,9 +337,8 @@ int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e)
 
 /* ---- HTTPS ---- */
 
-usec_t x509_expiry_of(const mbedtls_x509_crt *cert)
+static usec_t time_of(const mbedtls_x509_time *t)
 {
-	const mbedtls_x509_time *t = &cert->valid_to;
 	struct tm tm = {.tm_year = t->year - 1900,
 			.tm_mon = t->mon - 1,
 			.tm_mday = t->day,
@@ -349,6 +348,11 @@ usec_t x509_expiry_of(const mbedtls_x509_crt *cert)
 	time_t seconds = timegm(&tm);
 
 	return seconds > 0 ? (usec_t)seconds * USEC_PER_SEC : 0;
+}
+
+usec_t x509_expiry_of(const mbedtls_x509_crt *cert)
+{
+	return time_of(&cert->valid_to);
 }
 
 static bool has_same_public_key(const mbedtls_pk_context *a, const mbedtls_pk_context *b)
@@ -446,6 +450,12 @@ static void encode_alt_names(const char *const *names, struct buf *ret)
 	buf_free(&list);
 }
 
+/* Returns whether @cert was issued by a clock that was ahead. A clock that is obviously behind proves nothing. */
+static bool is_from_the_future(const mbedtls_x509_crt *cert)
+{
+	return clock_wall() >= BUILD_TIME_MIN * USEC_PER_SEC && time_of(&cert->valid_from) > clock_wall();
+}
+
 static bool is_current(const struct buf *ca_cert, const struct buf *alt_names, const struct buf *key_pem,
 		       const struct buf *cert_pem)
 {
@@ -455,8 +465,8 @@ static bool is_current(const struct buf *ca_cert, const struct buf *alt_names, c
 	mbedtls_x509_crt_init(&cert);
 	is = x509_parse_cert(&cert, cert_pem) == 0 &&
 	     memmem(cert.raw.p, cert.raw.len, alt_names->data, alt_names->len) &&
-	     x509_expiry_of(&cert) > clock_wall() + WEB_RENEW && is_pair(&cert, key_pem) &&
-	     (!ca_cert || x509_is_issued_by(&cert, ca_cert, 0));
+	     x509_expiry_of(&cert) > clock_wall() + WEB_RENEW && !is_from_the_future(&cert) &&
+	     is_pair(&cert, key_pem) && (!ca_cert || x509_is_issued_by(&cert, ca_cert, 0));
 	mbedtls_x509_crt_free(&cert);
 	return is;
 }

@@ -146,6 +146,12 @@ void web_management_step(struct web_management *m, struct api *api, usec_t now)
 	}
 }
 
+void web_management_check_soon(struct web_management *m, usec_t now)
+{
+	if (m->next_check)
+		m->next_check = now;
+}
+
 void web_management_free(struct web_management *m)
 {
 	buf_free(&m->key);

@@ -24,6 +24,8 @@ struct web_management {
 bool web_management_refresh(struct web_management *m, struct api *api);
 /* On the leader: issue, renew or delete the certificate. */
 void web_management_step(struct web_management *m, struct api *api, usec_t now);
+/* Make the next step check the certificate. */
+void web_management_check_soon(struct web_management *m, usec_t now);
 /* After the loop has ended. */
 void web_management_free(struct web_management *m);
 

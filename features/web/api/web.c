@@ -21,6 +21,7 @@
 
 #define REFRESH_EVERY (100 * USEC_PER_MS)
 #define RENEW_EVERY   (USEC_PER_SEC * 3600)
+#define CLOCK_STEP    (USEC_PER_SEC * 3600)
 #define OUTAGE_AFTER  (5 * USEC_PER_SEC) /* longer than one restart */
 #define PEM_BYTES_MAX (32U << 10)
 #define NAMES_MAX     (WEB_SERVER_NAMES_MAX + 3) /* with the node's address, name and host name */
@@ -59,6 +60,7 @@ struct web {
 	char issuer[DIGEST_BYTES_MAX]; /* the fingerprint of the CA whose key the last renewal had */
 	bool is_renewing;
 	usec_t next_renewal; /* 0: the setup is out of date */
+	usec_t booted;       /* by the wall clock; it changes when the clock is set */
 	uint64_t version;    /* of the setup */
 	char problem[REASON_BYTES_MAX];
 	usec_t failing_since; /* 0: it is not failing */
@@ -361,10 +363,24 @@ int method_web_show(struct api *api, const struct msgpack_object *, struct pack 
 
 /* ---- life ---- */
 
+/* Checks the certificates again when the clock has been set, because they may have been issued for the wrong time. */
+static void follow_clock(struct web *w, usec_t now)
+{
+	usec_t booted = clock_wall() - now;
+
+	if (llabs((int64_t)(booted - w->booted)) < (int64_t)CLOCK_STEP)
+		return;
+	w->booted = booted;
+	if (w->next_renewal)
+		w->next_renewal = now;
+	web_management_check_soon(&w->management, now);
+}
+
 bool web_step(struct web *w)
 {
 	usec_t now = clock_boottime();
 
+	follow_clock(w, now);
 	if (w->changes != store_changes(w->api->store) && now >= w->next_refresh) {
 		w->next_refresh = now + REFRESH_EVERY;
 		refresh(w);

@@ -3,11 +3,13 @@
 """A node whose clock is days ahead leads for a while: the cluster's time comes back, and what is to end after an hour does."""
 import datetime
 import os
+import pathlib
 import subprocess
 import time
 from unittest import mock
 
 import harness
+import web
 
 # Preloaded, it puts a process's clock ahead by as many hours as the file AHEAD has bytes.
 AHEAD = """#define _GNU_SOURCE
@@ -72,6 +74,19 @@ class Alone(Clocks):
         self.wait_ahead(0)
         self.assertNotEqual(c.join(2, short, check=False).returncode, 0, "an expired token stays expired")
         c.join(2, lasting)
+
+
+class WebCertificate(Clocks):
+    nodes = 1
+
+    def test_one_from_the_future_is_replaced(self):
+        client = web.client(self.c)
+        path = pathlib.Path(self.c.node(1).dir, "pki/web.crt")
+        first = path.read_bytes()
+        self.restart(1, 3 * 365 * 24)
+        self.c.wait_for(lambda: path.read_bytes() != first, 20, "it is renewed for the wrong time")
+        self.set_clock(1, 0)
+        self.c.wait_for(client.is_up, 20, "a client that verifies it connects")
 
 
 class Three(Clocks):
