@@ -109,8 +109,12 @@ void check_copies(const char *dir, uint32_t own_number, struct check_result *ret
 		report(ret, NULL, "%s", e.text);
 	for (size_t i = 0; i < all.n; i++) {
 		struct walk w = {.segment = all.v[i]};
+		bool is_recent = i + CHAIN_SEGMENTS_FEW >= all.n ||
+				 !segment_same_chain(&all.v[i], &all.v[i + CHAIN_SEGMENTS_FEW]);
 
-		if (w.segment.number != own_number && walk(dir, &w, NULL, 0, ret) && w.last.seq > 0)
+		/* Only the newest segments give anchors, so that these fit into a request. They link to the older ones.
+		 */
+		if (w.segment.number != own_number && walk(dir, &w, NULL, 0, ret) && w.last.seq > 0 && is_recent)
 			buf_append(&ret->anchors, &(struct anchor){w.segment, w.last, ""}, sizeof(struct anchor));
 	}
 	free(all.v);
@@ -178,7 +182,8 @@ static void check_chain(const char *dir, const struct segments *files, struct wa
 			struct check_result *r)
 {
 	struct walk *walks = xcalloc(files->n + 1, sizeof *walks);
-	struct chain c = {.walks = walks + files->n, .is_full = segments_are_full(files, TRAIL_BYTES_MIN)};
+	struct chain c = {.walks = walks + files->n,
+			  .is_full = files->n + 1 >= CHAIN_SEGMENTS_FEW || segments_are_full(files, TRAIL_BYTES_MIN)};
 
 	for (size_t i = files->n; i > 0; i--) {
 		struct walk *w = &walks[i - 1];

@@ -13,8 +13,9 @@
 #define SEGMENT_BATCH_BYTES    (64u << 10) /* the most that is ever written but not synced */
 #define SEGMENT_NAME_BYTES_MAX 64
 #define TRAIL_BYTES_MIN        (32u << 20) /* and the default size of the actions; the refusals get a quarter */
-#define CHAIN_SEGMENTS_MAX     256
-#define COPIED_NODES_MAX       8 /* whose trails one node keeps */
+#define CHAIN_SEGMENTS_MAX     4096        /* a start each day for longer than the longest retention */
+#define CHAIN_SEGMENTS_FEW     256         /* chains on disk may have been cut to this many */
+#define COPIED_NODES_MAX       8           /* whose trails one node keeps */
 
 /* Refusals have their own chain and bound, so that strangers cannot displace the record of actions. */
 enum stream { STREAM_ACTIONS, STREAM_REFUSALS, STREAMS };

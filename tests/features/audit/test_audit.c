@@ -213,14 +213,22 @@ static void test_restarts_are_bounded(void **state)
 	size_t n;
 
 	(void)state;
-	for (int i = 0; i < CHAIN_SEGMENTS_MAX + 3; i++) {
+	for (int day = 0; day < 400; day++) {
 		w = writer_of(1, STREAM_ACTIONS);
 		add(&w, 1, "");
 	}
 	(void)chain_bytes(&w.end, &n);
-	assert_int_equal(n, CHAIN_SEGMENTS_MAX);
-	assert_int_equal(w.head.seq, CHAIN_SEGMENTS_MAX + 3);
+	assert_int_equal(n, 400);
+	assert_int_equal(w.head.seq, 400);
+	assert_false(w.usage.is_full);
 	assert_int_equal(count_problems(NULL), 0);
+	for (struct segment old = {1, STREAM_ACTIONS, 1, 0}; old.order <= CHAIN_SEGMENTS_MAX; old.order++)
+		assert_int_equal(close(segment_open(dir, &old, O_RDWR | O_CREAT, NULL)), 0);
+	w = writer_of(1, STREAM_ACTIONS);
+	add(&w, 1, "");
+	(void)chain_bytes(&w.end, &n);
+	assert_int_equal(n, CHAIN_SEGMENTS_MAX);
+	assert_true(w.usage.is_full);
 }
 
 static uint64_t copy(struct segment at, uint64_t offset, const struct buf *data, size_t end)
