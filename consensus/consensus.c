@@ -9,7 +9,6 @@
 #include <string.h>
 
 #define SNAPSHOT_THRESHOLD   8192
-#define SNAPSHOT_TRAILING    4096
 #define SILENT_LEADER_FACTOR 10 /* election timeouts */
 #define WITNESS_THRESHOLD    2048
 #define WITNESS_TRAILING     16
@@ -113,7 +112,7 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	consensus_set_timing(c, config->timing);
 	raft_set_max_inflight_entries(&c->raft, INFLIGHT_ENTRIES);
 	consensus_set_snapshot_threshold(c, c->is_witness ? WITNESS_THRESHOLD : SNAPSHOT_THRESHOLD,
-					 c->is_witness ? WITNESS_TRAILING : SNAPSHOT_TRAILING);
+					 c->is_witness ? WITNESS_TRAILING : LOG_TRAILING_MAX);
 	raft_set_capacity_threshold(&c->raft, CAPACITY_MIN_KIB);
 	*ret = c;
 	return 0;
@@ -123,7 +122,8 @@ void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, uns
 {
 	raft_set_snapshot_threshold(&c->raft, entries);
 	raft_set_snapshot_trailing(&c->raft, trailing);
-	c->compaction.entries_max = entries;
+	c->log.entries_max = entries;
+	c->log.trailing_max = trailing;
 	if (c->is_witness)
 		witness_reset(c);
 }

@@ -25,9 +25,12 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 	uint64_t index = raft_last_applied(&c->raft) + 1;
 
 	*result = NULL;
-	if (c->is_witness)
+	if (c->is_witness) {
 		witness_apply(c, buf);
-	else if (index > store_applied(c->store))
+		return 0;
+	}
+	log_size_add(c, buf->len);
+	if (index > store_applied(c->store))
 		backlog_add(c, index, buf);
 	return 0;
 }
@@ -48,6 +51,8 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
 
 	if (members_are_behind(c) || (c->is_witness && !witness_snapshot(c, &image)))
 		return RAFT_BUSY;
+	if (!c->is_witness)
+		log_size_restart(c);
 	b = raft_malloc(sizeof *b);
 	CHECK(b != NULL && !c->snapshotting);
 	*b = image;
@@ -63,6 +68,7 @@ static int fsm_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[
 
 	if (*bufs) {
 		CHECK(*n_bufs == 1);
+		c->log.image_bytes = (*bufs)[0].len;
 		work_free(c, (*bufs)[0].base, (*bufs)[0].len);
 		raft_free(*bufs);
 	}
@@ -92,13 +98,18 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 	keep = !c->started && strcmp(cluster, mine.cluster) == 0 && store_applied(c->store) >= index;
 	if (!keep && store_restore(c->store, buf->base, buf->len) < 0)
 		return RAFT_CORRUPT;
+	c->log.image_bytes = buf->len;
+	log_size_restart(c);
 	raft_free(buf->base);
 	return 0;
 }
 
 static int fsm_restore_witness(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
-	witness_reset(fsm->data);
+	struct consensus *c = fsm->data;
+
+	c->log.image_bytes = buf->len;
+	witness_reset(c);
 	raft_free(buf->base);
 	return 0;
 }

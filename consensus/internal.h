@@ -43,9 +43,18 @@ struct bulk {
 	raft_io_send_cb cb;
 };
 
+#define LOG_TRAILING_MAX 4096 /* entries that a snapshot leaves in the log */
+
+struct log_size {
+	unsigned entries_max, trailing_max;
+	uint64_t image_bytes;             /* of the last snapshot */
+	uint64_t bytes;                   /* of the commands since then; on a witness, see struct compaction */
+	uint64_t commands;                /* since the start */
+	uint32_t sizes[LOG_TRAILING_MAX]; /* of the newest commands, as a ring */
+};
+
 /* A witness replaces its log with an image of the state that it fetches from the leader (L48). */
 struct compaction {
-	unsigned entries_max;
 	uint64_t entries, bytes; /* of the commands since the last snapshot */
 	uint64_t after;          /* the image must include this index; 0: none is wanted */
 	struct buf tail;         /* the commands applied since then */
@@ -128,6 +137,7 @@ struct consensus {
 	raft_io_recv_cb recv;
 
 	struct backlog backlog;
+	struct log_size log;
 	struct consensus_work *works;
 	struct own_snapshot *own_snapshot; /* until it is handed to io */
 	struct proposal *proposals;
@@ -209,6 +219,11 @@ size_t encrypted_encode(const struct consensus *c, const struct raft_message *me
 			size_t *ret_ends, size_t max);
 /* Decrypt a decoded message from a witness in place. False: it is not authentic, and was freed. */
 bool encrypted_open(struct consensus *c, struct raft_message *m);
+
+/* log_size.c, on a node: count an applied command. */
+void log_size_add(struct consensus *c, size_t bytes);
+/* A snapshot is about to be taken, or has been installed: decide what it leaves in the log, and count from zero. */
+void log_size_restart(struct consensus *c);
 
 /* witness.c */
 bool witness_at(const struct consensus *c, node_id_t node);

@@ -7,7 +7,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#define LOG_BYTES_MAX  (512u << 10) /* libraft keeps the log in memory */
+#define LOG_BYTES_MAX  (512u << 10) /* or twice the image; libraft keeps the log in memory */
 #define PART_BYTES     (8u << 10)   /* one at a time, so that lease frames do not wait on a slow link */
 #define PATIENCE       4            /* election timeouts */
 #define RETRY_MS       5000
@@ -200,13 +200,22 @@ void witness_apply(struct consensus *c, const struct raft_buffer *box)
 		buf_append(&k->tail, box->base, box->len);
 }
 
+/* Returns whether the log should be replaced. Large commands cause an image to be fetched only once they outweigh it.
+ */
+static bool is_log_long(const struct consensus *c)
+{
+	const struct compaction *k = &c->compaction;
+
+	return k->entries >= c->log.entries_max || (k->bytes >= LOG_BYTES_MAX && k->bytes >= 2 * c->log.image_bytes);
+}
+
 void witness_step(struct consensus *c)
 {
 	struct compaction *k = &c->compaction;
 	struct consensus_view raft;
 	raft_time now;
 
-	if (!c->started || has_image(k) || (k->entries < k->entries_max && k->bytes < LOG_BYTES_MAX))
+	if (!c->started || has_image(k) || !is_log_long(c))
 		return;
 	consensus_view(c, &raft);
 	now = c->io->time(c->io);
@@ -239,6 +248,6 @@ void witness_reset(struct consensus *c)
 
 	buf_free(&k->image);
 	buf_free(&k->tail);
-	*k = (struct compaction){.entries_max = k->entries_max};
+	*k = (struct compaction){0};
 	raft_set_snapshot_threshold(&c->raft, UINT_MAX);
 }

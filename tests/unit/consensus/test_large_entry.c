@@ -80,16 +80,21 @@ static void propose(uint32_t vms)
 	buf_free(&entry);
 }
 
-/* Large and single entries alternate. The loop sees exactly those that are reported as done. */
-static void turn(void)
+static void run_loop(void)
 {
-	struct consensus_view view;
-
 	(void)uv_run(&f.loop, UV_RUN_ONCE);
 	consensus_begin(f.c);
 	consensus_step(f.c);
 	consensus_end(f.c);
 	work_wait(f.c); /* even an entry that its thread has finished */
+}
+
+/* Large and single entries alternate. The loop sees exactly those that are reported as done. */
+static void turn(void)
+{
+	struct consensus_view view;
+
+	run_loop();
 	assert_int_equal(store_count_vms(f.store), (f.done + 1) / 2 * LARGE + f.done / 2);
 	consensus_view(f.c, &view);
 	assert_true(!f.c->backlog.is_forked || view.applied < view.commit);
@@ -134,6 +139,37 @@ static void a_stop_during_the_work_loses_nothing(void **)
 	assert_true(store_count_vms(f.store) > LARGE);
 }
 
+/* Returns the number of entries that libraft has in memory. */
+static uint64_t entries_in_log(void)
+{
+	uint64_t n = 0;
+
+	for (size_t i = f.c->raft.trail.front; i != f.c->raft.trail.back; i = (i + 1) % f.c->raft.trail.size)
+		n = f.c->raft.trail.records[i].index - f.c->raft.trail.offset;
+	return n;
+}
+
+static void large_commands_do_not_pile_up(void **)
+{
+	static uint8_t secret[256 << 10];
+	struct command_resource_put put = {.key = {"secret", "large"}, .limit = 1, .secret = {secret, sizeof secret}};
+	struct buf entry = {0};
+
+	consensus_set_snapshot_threshold(f.c, 8192, LOG_TRAILING_MAX);
+	command_begin(&(struct command_head){.bodies = 1}, &entry);
+	message_encode(&command_resource_put_type, &put, &entry);
+	for (unsigned i = 0; i < 100; i++) {
+		raft_index before = raft_last_applied(&f.c->raft);
+
+		assert_int_equal(consensus_propose(f.c, entry.data, entry.len, done_cb, NULL), 0);
+		while (raft_last_applied(&f.c->raft) == before || f.c->snapshotting)
+			run_loop();
+		assert_in_range(entries_in_log() * sizeof secret, 1, 13U << 20);
+	}
+	assert_true(entries_in_log() * sizeof secret > 3U << 20); /* a follower that lags a little needs no snapshot */
+	buf_free(&entry);
+}
+
 static int setup(void **)
 {
 	f.proposed = f.done = f.vms = f.forked_turns = 0;
@@ -157,6 +193,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(entries_stay_atomic_and_ordered, setup, teardown),
+		cmocka_unit_test_setup_teardown(large_commands_do_not_pile_up, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stop_during_the_work_loses_nothing, setup, teardown)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
