@@ -92,7 +92,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "base/cluster_name.h",
     "net/records.h", "store/database/background.h", "store/volumes/copy.h", "store/volumes/doubts.h", "store/vms/patching.h", "store/database/unreadable.h",
     "store/volumes/absent.h", "store/vms/attachments.h", "store/vms/deleted.h", "store/volumes/rollback.h", "store/database/trial.h",
-    "store/vms/rename.h", "base/calendar.h", "proto/effects.h",
+    "store/objects/counts.h", "store/vms/rename.h", "base/calendar.h", "proto/effects.h",
     "store/backups/site_notes.h", "store/backups/former_copies.h", "net/names.h", "agent/node/departure.h",
     "proto/segments.h", "net/segments.h", "agent/node/links.h",
     "base/resident.h", "base/shorten.h", "store/history/silences.h",

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generic resources: command formats and queries. */
 #include "store/internal.h"
+#include "store/objects/counts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -105,6 +106,13 @@ size_t store_resource_names(struct store *s, const char *kind, const char *after
 			    size_t max)
 {
 	return read_names(s, sql_query(&s->q, names_query(s, kind), "ssu", kind, after, (uint64_t)max), ret);
+}
+
+size_t store_count_resources(struct store *s, const char *kind)
+{
+	if (store_level(s) < FEATURE_RESOURCES)
+		return 0;
+	return sql_number(&s->q, sql_query(&s->q, "SELECT count(*) FROM resources WHERE kind=?", "s", kind));
 }
 
 void store_resources_since(struct store *s, const char *kind, uint64_t revision, store_resource_visit visit, void *ctx)

@@ -7,6 +7,7 @@
 #include "agent/api/alerts/defects.h"
 #include "agent/api/cluster/departure.h"
 #include "agent/api/feature.h"
+#include "agent/api/kinds.h"
 #include "agent/api/alerts/findings.h"
 #include "agent/api/vms/hotplug.h"
 #include "agent/api/objects/jobs.h"
@@ -29,6 +30,7 @@
 #include "agent/api/standby/promise.h"
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
+#include "store/objects/counts.h"
 #include "store/vms/failures.h"
 #include "net/leased.h"
 
@@ -420,6 +422,27 @@ static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 
 /* ---- all ---- */
 
+/* Reports the first limit of which 80% are used. Small limits are left out, because they are reached on purpose. */
+static void find_of_limits(struct trouble_list *l)
+{
+	const struct alert_type *type = &core_alerts[ALERT_STATE_NEARLY_FULL];
+	const char *quota = store_nearly_full(l->api->store, 80);
+	const struct kind_ops *ops;
+
+	if (quota) {
+		trouble_add(l, type, "", "the cluster state is near its limit of %s", quota);
+		return;
+	}
+	for (size_t i = 0; (ops = kind_ops_at(i)); i++) {
+		if (ops->limit >= 256 &&
+		    store_count_resources(l->api->store, ops->kind->name) * 5 >= ops->limit * 4ULL) {
+			trouble_add(l, type, "", "the cluster state is near its limit of %u objects of the kind %s",
+				    ops->limit, ops->kind->name);
+			return;
+		}
+	}
+}
+
 static void find_all(struct trouble_list *l)
 {
 	struct api *api = l->api;
@@ -429,7 +452,6 @@ static void find_all(struct trouble_list *l)
 	char networks[NETWORKS_MAX][NAME_BYTES_MAX];
 	size_t n_networks = store_networks(api->store, networks, NETWORKS_MAX);
 	const struct store_volume *volumes = node_volumes(api->node, &n_volumes);
-	const char *quota = store_nearly_full(api->store, 80);
 	struct consensus_view raft;
 
 	consensus_view(api->consensus, &raft);
@@ -443,9 +465,7 @@ static void find_all(struct trouble_list *l)
 		find_of_network(l, networks[i], nodes, n_nodes);
 		find_of_cipher(l, networks[i], api->name);
 	}
-	if (quota)
-		trouble_add(l, &core_alerts[ALERT_STATE_NEARLY_FULL], "", "the cluster state is near its limit of %s",
-			    quota);
+	find_of_limits(l);
 	find_of_addresses(l);
 	placement_find_alerts(l); /* a feature may know a better remedy */
 	FEATURES_WITH (find_alerts)

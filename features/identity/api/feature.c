@@ -116,6 +116,7 @@ static bool step(struct api *api)
 	shared_sessions_step(api);
 	user_credentials_step(api, clock_boottime());
 	role_grants_step(api, clock_boottime());
+	token_expiry_step(api, clock_boottime());
 	return false;
 }
 

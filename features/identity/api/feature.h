@@ -19,6 +19,7 @@ struct identity_feature_state {
 	struct credential_update *updates;  /* committed, but not yet applied here */
 	struct directory_login *enrolments; /* likewise */
 	unsigned n_token_reports;
+	usec_t next_token_sweep;
 
 	/* shared_sessions.c */
 	bool shares_sessions;

@@ -4,8 +4,12 @@
 #include "features/identity/api/token_expiry.h"
 
 #include "agent/api/kinds.h"
+#include "agent/api/objects/controller.h"
 #include "base/date.h"
 #include "features/identity/api/feature.h"
+#include "store/objects/counts.h"
+
+#include <stdlib.h>
 
 #define DAY            (USEC_PER_SEC * 86400)
 #define HOUR           (USEC_PER_SEC * 3600)
@@ -15,6 +19,10 @@
 #define RENEWALS_MIN   20                            /* in a lifetime */
 #define REPORTS_MAX    4                             /* in flight */
 #define SHOWN_MAX      16
+#define TOKENS_KEPT    (USER_TOKENS_MAX * 3 / 4) /* below the level of the alert state-nearly-full */
+#define DELETIONS_MAX  64                        /* in one entry */
+#define SWEEP_EVERY    (2 * USEC_PER_SEC)
+#define IDLE_SWEEP     (30 * USEC_PER_SEC) /* after one that read all tokens, and found none that has expired */
 
 struct token_times {
 	usec_t used, refused, expiry;
@@ -159,4 +167,69 @@ void token_expiry_find_alerts(struct trouble_list *l)
 				find_alert(l, &token, clock_cluster());
 		text_fit(after, sizeof after, names[n - 1]);
 	}
+}
+
+struct expired_token {
+	struct resource_key key;
+	usec_t last_needed;
+};
+
+static int compare_last_needed(const void *left, const void *right)
+{
+	const struct expired_token *a = left, *b = right;
+
+	return (a->last_needed > b->last_needed) - (a->last_needed < b->last_needed);
+}
+
+/* Lists the expired tokens, beginning with the one that expired or was refused longest ago. Returns their number. */
+static size_t list_expired(struct api *api, struct expired_token ret[USER_TOKENS_MAX])
+{
+	char (*names)[NAME_BYTES_MAX] = xcalloc(USER_TOKENS_MAX, sizeof *names);
+	size_t n_names = store_resource_names(api->store, user_token_kind.name, "", names, USER_TOKENS_MAX), n = 0;
+	struct user_token_spec token;
+
+	for (size_t i = 0; i < n_names; i++) {
+		struct token_times t;
+
+		if (!kind_load(api, &user_token_ops, names[i], &token))
+			continue;
+		t = times_of(api, &token);
+		if (clock_cluster() >= t.expiry)
+			ret[n++] = (struct expired_token){resource_key(user_token_kind.name, names[i]),
+							  t.refused > t.expiry ? t.refused : t.expiry};
+	}
+	free(names);
+	qsort(ret, n, sizeof *ret, compare_last_needed);
+	return n;
+}
+
+static void swept_cb(void *api, int status, const struct store_result *result)
+{
+	if (status == 0 && result->code == 0)
+		identity_state(api)->next_token_sweep = 0;
+}
+
+/* Age alone deletes no token, because one start with a wrong clock would then delete all of them. */
+void token_expiry_step(struct api *api, usec_t now)
+{
+	usec_t *next = &identity_state(api)->next_token_sweep;
+	struct expired_token *expired;
+	struct change c = {0};
+	size_t total, n;
+
+	if (now < *next || !node_is_settled(api->node))
+		return;
+	*next = now + SWEEP_EVERY;
+	total = store_count_resources(api->store, user_token_kind.name);
+	if (total <= TOKENS_KEPT || store_level(api->store) < FEATURE_EXPIRED_TOKENS)
+		return;
+	expired = xcalloc(USER_TOKENS_MAX, sizeof *expired);
+	n = list_expired(api, expired);
+	for (size_t i = 0; i < n && i < total - TOKENS_KEPT && i < DELETIONS_MAX; i++)
+		change_add(&c, &command_resource_delete_type, &(struct command_resource_delete){expired[i].key});
+	if (n == 0)
+		*next = now + IDLE_SWEEP;
+	else
+		(void)controller_propose(api, &expired[0].key, &c, swept_cb, api);
+	free(expired);
 }

@@ -15,5 +15,7 @@ bool token_expiry_admits(struct api *api, const struct user_token_spec *token);
 int method_user_token_seen(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 void token_expiry_status(struct api *api, const char *name, struct pack *p);
 void token_expiry_find_alerts(struct trouble_list *l);
+/* On the leader: delete the oldest expired tokens while the cluster is near its limit of tokens. */
+void token_expiry_step(struct api *api, usec_t now);
 
 #endif

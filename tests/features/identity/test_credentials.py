@@ -114,6 +114,32 @@ class Credentials(harness.ClusterCase):
         self.assertRegex(self.c.command(1, "access", "ls").stdout, r"group sso/staff +identity-provider +sso +viewer")
 
 
+class ManyTokens(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = harness.NoGuests(1, name=cls.__name__)
+
+    def add(self, prefix: str, days: list[float]) -> None:
+        self.c.apply(1, "\n---\n".join(json.dumps({
+            "kind": "user-token", "name": f"{prefix}{i}", "user": "pipeline", "expires": in_days(day),
+            "sha256": "0" * 64}) for i, day in enumerate(days)))
+
+    def names(self) -> set[str]:
+        return set(self.c.command(1, "user-token", "ls").stdout.split())
+
+    def test_the_oldest_expired_ones_make_room(self) -> None:
+        self.c.apply(1, "{kind: user, name: pipeline, role: viewer}")
+        self.add("valid", [30] * 700)
+        self.add("expired", [-1 - i for i in range(100)])
+        self.c.wait_for(lambda: "expired68" not in self.names(), DEADLINE, "32 are deleted")
+        self.assertEqual({name for name in self.names() if name.startswith("expired")},
+                         {f"expired{i}" for i in range(68)})
+        self.add("more", [30] * 130)
+        self.c.wait_for(lambda: "expired0" not in self.names(), DEADLINE, "all expired ones are deleted")
+        self.assertEqual(sum(name.startswith(("valid", "more")) for name in self.names()), 830)
+        self.assertIn("1024 objects of the kind user-token", self.c.alerts_with("state-nearly-full")[0]["text"])
+
+
 class Page(test_ui.UiCase):
     slow = True
     nodes = 1
