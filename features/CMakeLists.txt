@@ -12,6 +12,8 @@ set(KEDGE_FEATURES
   guest_metrics
   maintenance
   backup
+  snapshots
+  second_site
   isolation
   audit
   identity
@@ -46,8 +48,6 @@ set(KEDGE_FEATURES
   compose
   web
 )
-# Directories that are compiled and registered as parts of another feature.
-set(KEDGE_PARTS_OF_backup snapshots second_site)
 
 kedge_feature_part(kinds kedge_resource kinds "struct kind_row" proto/resource/kinds.h)
 kedge_feature_part(files kedge_resource_files files "struct document_rule" proto/resource/document.h)

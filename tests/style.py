@@ -75,7 +75,6 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
     LISTING = listing.read()
 FEATURES = re.search(r"set\(KEDGE_FEATURES(.*?)\)", LISTING, re.S).group(1).split()
-PART_OF = {part: name for name, parts in re.findall(r"set\(KEDGE_PARTS_OF_(\w+) (.*?)\)", LISTING) for part in parts.split()}
 
 # A file's layer is the innermost of its directories that is named here.
 LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
@@ -129,7 +128,8 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "planning", "service", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet",
+                   "metrics", "planning", "service", "job", "backup", "snapshots", "second_site",
+                   "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet",
                    "disks", "hosts"]
 PRINTING_FILES = {
     "features/containers/layers/main.c": "its caller shows the line",
@@ -219,19 +219,14 @@ TEXT_SUFFIXES = (".c", ".h", ".py", ".sh", ".cmake", ".txt", ".md", ".conf", ".y
                  ".ts", ".go")
 
 
-def in_its_feature(path):
-    """As if a part of a feature were in that feature's directory."""
-    return re.sub(r"^features/(\w+)", lambda m: "features/" + PART_OF.get(m.group(1), m.group(1)), path)
-
-
 def layer_of(path):
-    by_directory = [name for name in reversed(in_its_feature(path).split("/")[:-1]) if name in LAYER_NAMES]
+    by_directory = [name for name in reversed(path.split("/")[:-1]) if name in LAYER_NAMES]
     return "tests" if path.startswith("tests/") else (by_directory or [os.path.dirname(path)])[0]
 
 
 def rank_of(path):
     """The position of a file's feature in the list; -1 for the core."""
-    return FEATURES.index(in_its_feature(path).split("/")[1]) if path.startswith("features/") else -1
+    return FEATURES.index(path.split("/")[1]) if path.startswith("features/") else -1
 
 
 class Source:

@@ -45,7 +45,7 @@ ON_CORE = {("features/load_balancers/api/feature.c", "cards_set_balancing"),
 
 
 def rank(path):
-    return next((i for i, top in enumerate(ORDER) if style.in_its_feature(path).startswith(top + "/")), None)
+    return next((i for i, top in enumerate(ORDER) if path.startswith(top + "/")), None)
 
 
 def read_build():
@@ -85,7 +85,8 @@ class Symbols(unittest.TestCase):
 
         self.check(is_wrong, ("agent/api/requests/ctl.c", "audit_request"), ("store/store.c", "node_step"),
                    ("cli/commands.c", "command_backup_ls"), ("agent/worker/main.c", "ldap_run"),
-                   ("features/audit/audit.c", "users_login"))
+                   ("features/audit/audit.c", "users_login"), ("features/backup/take.c", "builtin_place"),
+                   ("features/snapshots/upkeep.c", "site_job_run"))
 
     def test_the_service_loop_leaves_the_core_alone(self):
         def is_wrong(source, symbol):

@@ -112,4 +112,4 @@ static int run(struct job_attempt *a, struct err *e)
 	return rc;
 }
 
-const struct job_kind job_image_download = {WORKER_IMAGE_DOWNLOAD, run};
+const struct job_kind job_image_download = {.name = WORKER_IMAGE_DOWNLOAD, .run = run};

@@ -22,7 +22,7 @@ struct jobs_config {
 	const struct core *core;
 	void *ctx;
 	struct caller caller;
-	const struct job_kind *(*find_kind)(const char *name);
+	job_kind_finder find_kind;
 };
 
 /* Kept only in the leader's memory. */

@@ -2,7 +2,7 @@
  * The leader's decisions about jobs. */
 #include "agent/job/leader.h"
 
-#include "agent/job/lanes.h"
+#include "agent/job/attempt.h"
 #include "agent/node/unreliable.h"
 #include "base/backoff.h"
 
@@ -19,10 +19,9 @@ bool job_is_due(const struct store_job *job, usec_t wall)
 	return job->attempt == 0 || wall >= job_due(job) || wall + CLOCK_DIFFERS < job->updated;
 }
 
-/* A backup job must run where the VM's disks are, so that node assigns it to itself. */
-static bool awaits_node(const struct store_job *job, usec_t wall)
+static enum job_lane lane_of(const struct store_job *job, job_kind_finder find_kind)
 {
-	return job->state == JOB_PENDING && !store_job_is_backup(job->kind) && job_is_due(job, wall);
+	return job_lane_of(find_kind ? find_kind(job->kind) : nullptr);
 }
 
 /* The first attempt goes to the least busy node, preferably neither an avoided nor a vote-only one. Retries visit
@@ -46,16 +45,18 @@ static node_id_t choose_node(const struct store_job *job, const struct job_node 
 }
 
 bool job_decide(const struct store_job *jobs, size_t n, const struct job_node nodes[NODES_MAX + 1], usec_t wall,
-		struct command_job_update *ret)
+		job_kind_finder find_kind, struct command_job_update *ret)
 {
 	unsigned load[JOB_LANES][NODES_MAX + 1] = {0};
 
 	for (size_t i = 0; i < n; i++)
-		load[job_lane_of(jobs[i].kind)][jobs[i].node] +=
-			jobs[i].state == JOB_RUNNING && !store_job_is_backup(jobs[i].kind);
+		if (jobs[i].state == JOB_RUNNING)
+			load[lane_of(&jobs[i], find_kind)][jobs[i].node]++;
 	for (size_t i = 0; i < n; i++) {
 		const struct store_job *job = &jobs[i];
-		node_id_t node = awaits_node(job, wall) ? choose_node(job, nodes, load[job_lane_of(job->kind)]) : 0;
+		enum job_lane lane = job->state == JOB_PENDING ? lane_of(job, find_kind) : JOB_LANE_PLACED;
+		node_id_t node =
+			lane != JOB_LANE_PLACED && job_is_due(job, wall) ? choose_node(job, nodes, load[lane]) : 0;
 
 		if (node)
 			*ret = (struct command_job_update){.action = JOB_ASSIGN, .node = node};
@@ -90,7 +91,7 @@ static void follow_volume(struct store *store, const struct job_node *nodes, str
 }
 
 bool job_next_entry(struct node *node, struct store *store, const struct store_job *jobs, size_t n, usec_t wall,
-		    struct buf *ret)
+		    job_kind_finder find_kind, struct buf *ret)
 {
 	const struct command_head head = {.wall = wall, .actor = "leader", .bodies = 1};
 	struct job_node nodes[NODES_MAX + 1] = {0};
@@ -113,7 +114,7 @@ bool job_next_entry(struct node *node, struct store *store, const struct store_j
 		nodes[id].runs_vms = peer.info.runs_vms;
 		nodes[id].is_avoided = node_avoids(node, id) != NULL;
 	}
-	if (!job_decide(jobs, n, nodes, wall, &update))
+	if (!job_decide(jobs, n, nodes, wall, find_kind, &update))
 		return false;
 	if (update.action == JOB_ASSIGN)
 		follow_volume(store, nodes, &update);

@@ -10,6 +10,11 @@
 #define JOB_BACKOFF_MAX (300 * USEC_PER_SEC)
 #define JOB_RETENTION   (USEC_PER_SEC * 7 * 86400)
 
+struct job_kind;
+
+/* [any] Returns the kind called @name, or nullptr. The leader's decisions accept nullptr for one that finds none. */
+typedef const struct job_kind *(*job_kind_finder)(const char *name);
+
 struct job_node {
 	bool is_available, is_lost, runs_vms, is_avoided;
 };
@@ -20,10 +25,10 @@ bool job_is_due(const struct store_job *job, usec_t wall);
 
 /* [any] The next update of @jobs at the cluster time @wall. False: there is nothing to do. */
 bool job_decide(const struct store_job *jobs, size_t n, const struct job_node nodes[NODES_MAX + 1], usec_t wall,
-		struct command_job_update *ret);
+		job_kind_finder find_kind, struct command_job_update *ret);
 
 /* [loop] job_decide() with the leader's view of the nodes, as a log entry. Always false on a follower. */
 bool job_next_entry(struct node *node, struct store *store, const struct store_job *jobs, size_t n, usec_t wall,
-		    struct buf *ret);
+		    job_kind_finder find_kind, struct buf *ret);
 
 #endif

@@ -4,11 +4,14 @@
 #define KEDGE_JOB_PROCESS_H
 
 #include "agent/worker/worker.h"
+#include "store/store.h"
 
 /* Shared between the loop and the thread that supervises the worker. */
 struct job_control {
 	_Atomic bool cancel;
 	_Atomic uint64_t done, total;
+	_Atomic usec_t point_time;        /* as in struct job_progress */
+	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] likewise */
 };
 
 struct job_process {

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reconciles this node's attempts with the replicated state.
+ * Runs the jobs of all features: reconciles this node's attempts with the replicated state.
  *
- * A slot is free, then working, then reporting. It repeats its report until the applied state shows that the attempt
- * is over, so a lost request or response needs no special handling. */
+ *   pending job --the leader assigns it, or this node claims it--> working --run() returns--> reporting --> freed
+ *
+ * Each attempt has a slot and a thread. A working attempt is cancelled when the applied state shows that it is over. A
+ * reporting one repeats its report until then, so a lost request or response needs no special handling. A job has at
+ * most one slot on a node, so its next attempt waits until the thread of the last has ended. */
 #include "agent/job/attempt.h"
-#include "agent/job/lanes.h"
 #include "agent/service/service.h"
 #include "base/mask.h"
 #include "base/shorten.h"
@@ -15,17 +17,19 @@
 #include <uv.h>
 
 #define STEP_EVERY   (200 * USEC_PER_MS)
-#define REPORT_EVERY USEC_PER_SEC
-#define SLOTS        ((size_t)JOB_LANES * JOBS_PER_NODE)
+#define STEP_SOON    (30 * USEC_PER_MS) /* the delay after a claim, which this node then applies */
+#define REPORT_EVERY (500 * USEC_PER_MS)
 
 struct slot {
-	enum { SLOT_FREE, SLOT_WORKING, SLOT_REPORTING } state;
+	struct slot *next;
+	struct jobs *jobs;
+	enum { SLOT_WORKING, SLOT_REPORTING } state;
 	uv_work_t work;
 	const struct job_kind *kind;
 	struct job_attempt attempt;
 	int rc; /* this and @error belong to the pool thread while the slot is working */
 	struct err error;
-	bool is_sending;
+	bool is_sending, has_sent_progress;
 	usec_t next_report;
 };
 
@@ -36,8 +40,8 @@ struct jobs {
 	size_t n_rows;
 	uint64_t changes; /* store_changes() when @rows was read */
 	usec_t next_step;
-	bool is_proposing;
-	struct slot slots[SLOTS];
+	bool is_proposing, is_claiming;
+	struct slot *slots;
 	struct job_progress progress[JOBS_ACTIVE_MAX];
 	uv_work_t sweep;
 	struct buf kept; /* the job IDs whose files the latest sweep keeps */
@@ -104,31 +108,95 @@ static void worked_cb(uv_work_t *work, int status)
 	struct slot *s = work->data;
 
 	(void)status;
+	CHECK(s->state == SLOT_WORKING);
 	/* If the attempt has failed or is superseded, the files are collected like any other unused ones. */
 	for (size_t at = 0; at < s->attempt.files.len; at += DIGEST_BYTES_MAX)
 		core_adopt_image(s->attempt.config->core, (const char *)s->attempt.files.data + at);
 	s->state = SLOT_REPORTING;
-	s->next_report = 0;
+	s->next_report = s->jobs->next_step = 0;
 }
 
-static void ensure_started(struct jobs *jobs, const struct store_job *job)
+static struct job_control *control_of(struct slot *s)
 {
-	size_t first = (size_t)job_lane_of(job->kind) * JOBS_PER_NODE;
-	struct slot *s = NULL;
+	CHECK((job_lane_of(s->kind) == JOB_LANE_PLACED) == (s->attempt.placed != nullptr));
+	return s->attempt.placed ? s->attempt.placed : &s->attempt.control;
+}
 
-	for (size_t i = first; i < first + JOBS_PER_NODE; i++)
-		if (jobs->slots[i].state == SLOT_FREE)
-			s = &jobs->slots[i];
-		else if (strcmp(jobs->slots[i].attempt.job.id, job->id) == 0)
-			return;
-	if (!s)
+/* Returns whether an attempt of @job could get a slot: the job has none, and its @lane is not full. */
+static bool has_slot_for(const struct jobs *jobs, const struct store_job *job, enum job_lane lane)
+{
+	size_t own = 0, in_lane = 0;
+
+	for (const struct slot *s = jobs->slots; s; s = s->next) {
+		own += strcmp(s->attempt.job.id, job->id) == 0;
+		in_lane += job_lane_of(s->kind) == lane;
+	}
+	CHECK(own <= 1 && (lane == JOB_LANE_PLACED || in_lane <= JOBS_PER_NODE));
+	return own == 0 && (lane == JOB_LANE_PLACED || in_lane < JOBS_PER_NODE);
+}
+
+/* Starts the current attempt of @job, unless it must wait. A sweep delays the jobs that may use the files of a
+ * download. */
+static void start_attempt(struct jobs *jobs, const struct store_job *job, const struct job_kind *kind)
+{
+	bool is_placed = job_lane_of(kind) == JOB_LANE_PLACED;
+	struct job_control *placed = is_placed ? kind->placement->begin(jobs->config.ctx, job) : nullptr;
+	struct slot *s;
+
+	CHECK(job->state == JOB_RUNNING && job->node == jobs->config.self);
+	if (is_placed ? !placed : jobs->is_sweeping)
 		return;
-	*s = (struct slot){.state = SLOT_WORKING, .work.data = s, .attempt = {.config = &jobs->config, .job = *job}};
-	s->attempt.gate = jobs->gate;
-	s->kind = jobs->config.find_kind(job->kind);
+	s = xcalloc(1, sizeof *s);
+	*s = (struct slot){.next = jobs->slots,
+			   .jobs = jobs,
+			   .state = SLOT_WORKING,
+			   .work.data = s,
+			   .kind = kind,
+			   .attempt = {.config = &jobs->config, .gate = jobs->gate, .job = *job, .placed = placed}};
+	jobs->slots = s;
 	store_job_spec(jobs->config.store, job->id, &s->attempt.spec);
 	log_info("job %s: starting %s of %s, attempt %u", job->id, job->kind, job->object, job->attempt);
 	CHECK(service_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
+}
+
+static void claimed_cb(void *ctx, const struct reply *)
+{
+	struct jobs *jobs = ctx;
+
+	CHECK(jobs->is_claiming);
+	jobs->is_claiming = false;
+	jobs->next_step = clock_boottime() + STEP_SOON;
+}
+
+/* Proposes to assign @job to this node. There is no retry, because the next step decides again. */
+static void claim_job(struct jobs *jobs, const struct store_job *job, const struct job_placement *placement)
+{
+	struct command_job_update update = {.action = JOB_ASSIGN, .attempt = job->attempt, .node = jobs->config.self};
+	struct buf commands = {0};
+
+	CHECK(job->state == JOB_PENDING && !jobs->is_claiming);
+	memcpy(update.id, job->id, sizeof update.id);
+	message_encode(&command_job_update_type, &update, &commands);
+	jobs->is_claiming = true;
+	call_change(jobs->config.caller, placement->method, ARGS(ARG_BIN("commands", commands.data, commands.len)),
+		    claimed_cb, jobs);
+	buf_free(&commands);
+}
+
+/* Starts @job if it is assigned to this node, or claims it if its placement says so. */
+static void take_up(struct jobs *jobs, const struct store_job *job)
+{
+	const struct job_kind *kind;
+
+	if (job->state > JOB_RUNNING || (job->state == JOB_RUNNING && job->node != jobs->config.self))
+		return;
+	kind = jobs->config.find_kind(job->kind);
+	if (!has_slot_for(jobs, job, job_lane_of(kind)))
+		return;
+	if (job->state == JOB_RUNNING)
+		start_attempt(jobs, job, kind);
+	else if (kind && kind->placement && !jobs->is_claiming && kind->placement->claims(jobs->config.ctx, job))
+		claim_job(jobs, job, kind->placement);
 }
 
 static void progress_sent_cb(void *ctx, const struct reply *)
@@ -166,37 +234,59 @@ static void report_outcome(const struct jobs *jobs, struct slot *s, const struct
 
 static void report(const struct jobs *jobs, struct slot *s)
 {
-	const struct job_attempt *a = &s->attempt;
-	const struct arg *progress = ARGS(ARG_STR("name", a->job.id), ARG_U64("attempt", a->job.attempt),
-					  ARG_U64("done", a->control.done), ARG_U64("total", a->control.total));
+	const struct job_control *c = control_of(s);
+	const struct store_job *job = &s->attempt.job;
+	const struct arg *progress = ARGS(ARG_STR("name", job->id), ARG_U64("attempt", job->attempt),
+					  ARG_U64("done", c->done), ARG_U64("total", c->total));
 
-	s->is_sending = true;
+	s->has_sent_progress |= c->done || c->total || c->point_time || c->waiting[0];
+	s->is_sending = s->state == SLOT_REPORTING || s->has_sent_progress;
 	if (s->state == SLOT_REPORTING)
 		report_outcome(jobs, s, progress);
-	else
-		call_send(jobs->config.caller, "job.progress", progress, progress_sent_cb, s);
+	else if (s->has_sent_progress)
+		call_send(jobs->config.caller, "job.progress",
+			  ARGS(ARG_ALL(progress), ARG_IF(c->point_time, ARG_U64("point_time", c->point_time)),
+			       ARG_IF(c->waiting[0], ARG_STR("waiting", c->waiting))),
+			  progress_sent_cb, s);
 }
 
-static void release(struct slot *s)
+static void free_slot(struct slot *s)
 {
+	CHECK(s->state == SLOT_REPORTING); /* its thread has ended */
 	buf_free(&s->attempt.spec);
 	buf_free(&s->attempt.effect);
 	buf_free(&s->attempt.files);
 	pending_call_forget(&s->attempt.call);
-	s->state = SLOT_FREE;
+	free(s);
 }
 
-static void slot_step(const struct jobs *jobs, struct slot *s, usec_t now)
+/* Cancels or reports the attempt in @s. Returns whether the slot can be freed. */
+static bool slot_step(const struct jobs *jobs, struct slot *s, usec_t now)
 {
-	if (s->state == SLOT_FREE)
-		return;
-	if (!is_current(jobs, s->attempt.job.id, s->attempt.job.attempt)) {
-		s->attempt.control.cancel = true;
-		if (s->state == SLOT_REPORTING && !s->is_sending)
-			release(s);
-	} else if (!s->is_sending && now >= s->next_report) {
+	bool has_committed = s->state == SLOT_REPORTING && s->attempt.placed && s->rc == 0;
+
+	if (has_committed || !is_current(jobs, s->attempt.job.id, s->attempt.job.attempt)) {
+		control_of(s)->cancel = true;
+		return s->state == SLOT_REPORTING && !s->is_sending;
+	}
+	if (!s->is_sending && now >= s->next_report) {
 		s->next_report = now + REPORT_EVERY;
 		report(jobs, s);
+	}
+	return false;
+}
+
+static void slots_step(struct jobs *jobs, usec_t now)
+{
+	for (struct slot **at = &jobs->slots, *s; (s = *at);) {
+		if (!slot_step(jobs, s, now)) {
+			at = &s->next;
+			continue;
+		}
+		*at = s->next;
+		if (s->attempt.placed)
+			s->kind->placement->end(s->attempt.placed);
+		free_slot(s);
 	}
 }
 
@@ -228,9 +318,9 @@ static void sweep(struct jobs *jobs)
 	for (size_t i = 0; i < jobs->n_rows; i++)
 		if (jobs->rows[i].state <= JOB_RUNNING)
 			buf_printf(&keep, "/%s/", jobs->rows[i].id);
-	for (size_t i = 0; i < SLOTS; i++)
-		if (jobs->slots[i].state == SLOT_WORKING)
-			buf_printf(&keep, "/%s/", jobs->slots[i].attempt.job.id);
+	for (const struct slot *s = jobs->slots; s; s = s->next)
+		if (s->state == SLOT_WORKING)
+			buf_printf(&keep, "/%s/", s->attempt.job.id);
 	buf_append(&keep, "", 1);
 	if (jobs->kept.len == keep.len && memcmp(jobs->kept.data, keep.data, keep.len) == 0) {
 		buf_free(&keep);
@@ -255,18 +345,16 @@ void jobs_step(struct jobs *jobs)
 	if (now < jobs->next_step)
 		return;
 	jobs->next_step = now + STEP_EVERY;
+	slots_step(jobs, now);
 	rows = jobs_all(jobs, &n);
-	for (size_t i = 0; i < SLOTS; i++)
-		slot_step(jobs, &jobs->slots[i], now);
 	/* A restarted node catches up first, so that it does not repeat an attempt that is over. */
-	if (node_lease_valid(c->node) && node_knows(c->node) && !jobs->is_sweeping) {
+	if (node_lease_valid(c->node) && node_knows(c->node)) {
 		for (size_t i = 0; i < n; i++)
-			if (rows[i].state == JOB_RUNNING && rows[i].node == c->self &&
-			    !store_job_is_backup(rows[i].kind))
-				ensure_started(jobs, &rows[i]);
-		sweep(jobs);
+			take_up(jobs, &rows[i]);
+		if (!jobs->is_sweeping)
+			sweep(jobs);
 	}
-	if (!jobs->is_proposing && job_next_entry(c->node, c->store, rows, n, clock_cluster(), &entry))
+	if (!jobs->is_proposing && job_next_entry(c->node, c->store, rows, n, clock_cluster(), c->find_kind, &entry))
 		jobs->is_proposing = consensus_propose(c->consensus, entry.data, entry.len, proposed_cb, jobs) == 0;
 	buf_free(&entry);
 }
@@ -283,8 +371,8 @@ struct jobs *jobs_open(const struct jobs_config *config)
 
 void jobs_close(struct jobs *jobs)
 {
-	for (size_t i = 0; i < SLOTS; i++)
-		jobs->slots[i].attempt.control.cancel = true;
+	for (struct slot *s = jobs->slots; s; s = s->next)
+		control_of(s)->cancel = true;
 	job_gate_close(jobs->gate);
 }
 
@@ -292,8 +380,10 @@ struct jobs *jobs_free(struct jobs *jobs)
 {
 	if (!jobs)
 		return NULL;
-	for (size_t i = 0; i < SLOTS; i++)
-		release(&jobs->slots[i]);
+	for (struct slot *s; (s = jobs->slots);) {
+		jobs->slots = s->next;
+		free_slot(s);
+	}
 	job_gate_free(jobs->gate);
 	buf_free(&jobs->kept);
 	free(jobs->rows);

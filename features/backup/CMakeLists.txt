@@ -1,15 +1,5 @@
 kedge_library(backup SOURCES
   anomaly.c
-  ../snapshots/clone.c
-  ../snapshots/copies.c
-  ../snapshots/erase.c
-  ../snapshots/former.c
-  ../snapshots/links.c
-  ../snapshots/quota.c
-  ../snapshots/scrub.c
-  ../snapshots/shadows.c
-  ../snapshots/upkeep.c
-  ../snapshots/view.c
   caches.c
   catalog.c
   configuration_points.c
@@ -34,10 +24,12 @@ kedge_library(backup SOURCES
   opened_point.c
   operation.c
   partial.c
+  placement.c
   plan.c
   point_list.c
   points.c
   probe.c
+  query.c
   rebuild/archive.c
   rebuild/configuration.c
   rebuild/disks.c
@@ -55,37 +47,7 @@ kedge_library(backup SOURCES
   restore_run.c
   restore_order.c
   rollback_check.c
-  runner.c
-  ../second_site/config_watch.c
-  ../second_site/object_sync.c
-  ../second_site/channel.c
-  ../second_site/channel_reader.c
-  ../second_site/channel_writer.c
-  ../second_site/define.c
-  ../second_site/disks.c
-  ../second_site/dormant.c
-  ../second_site/peer_state.c
-  ../second_site/follow.c
-  ../second_site/handshake.c
-  ../second_site/health.c
-  ../second_site/heartbeat.c
-  ../second_site/job.c
-  ../second_site/lag.c
-  ../second_site/move.c
-  ../second_site/names.c
-  ../second_site/nics.c
-  ../second_site/failover_preview.c
-  ../second_site/standby_sync.c
-  ../second_site/runner.c
-  ../second_site/selection.c
-  ../second_site/sender.c
-  ../second_site/senders.c
-  ../second_site/stall.c
-  ../second_site/takeover.c
-  ../second_site/test_snapshot.c
-  ../second_site/translate.c
-  ../second_site/update.c
-  ../second_site/view.c
+  schedule.c
   skipped.c
   skipped_mounts.c
   spec.c

@@ -5,11 +5,10 @@
 #ifndef KEDGE_BACKUP_BACKUP_H
 #define KEDGE_BACKUP_BACKUP_H
 
-#include "features/snapshots/holders.h"
 #include "features/backup/browse/protocol.h"
 #include "features/backup/plan.h"
 #include "features/backup/repository/repository.h"
-#include "features/second_site/site.h"
+#include "features/backup/spec.h"
 #include "agent/job/job.h"
 
 #define BACKUP_KEY_BYTES_MIN 32
@@ -27,10 +26,6 @@ struct backups_config {
 	const char *dir, *cluster;
 	node_id_t self;
 	const struct worker_settings *settings;
-	const char *listen, *ca_cert, *cert, *key; /* for connections to other nodes' snapshot storage */
-	usec_t replace_after;                      /* when a down node's snapshot copies are replaced; 0: never */
-	usec_t scrub_every;                        /* the interval between scrubs of snapshots; 0: never */
-	uint64_t scrub_bytes_per_sec;              /* the read rate of such a scrub; 0: unlimited */
 	struct net *net;
 	struct store *store;
 	struct node *node;
@@ -81,10 +76,6 @@ void backups_step(struct backups *b);
 void backups_close(struct backups *b);
 /* Waits for all tasks, frees @b, and returns NULL. @b may be NULL. Call it after ctl_free(). */
 struct backups *backups_free(struct backups *b);
-
-/* Serves an incoming connection that asks for the protocol kedge-snapshot/1. @first has the @n bytes that the listener
- * has already read. Takes ownership of @fd. */
-void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n);
 
 /* Returns the backup plan as of the last step, which may be 200 ms old. */
 const struct backup_plan *backups_plan(const struct backups *b);

@@ -18,6 +18,12 @@ struct candidates {
 	bool are_named;
 };
 
+/* Only hidden snapshots have a colon in their name; users cannot choose such a name. */
+bool catalog_is_temporary(const struct repository_point *point)
+{
+	return strchr(point->name, ':') != NULL;
+}
+
 bool catalog_is_safety_snapshot(const struct repository_point *point)
 {
 	return strncmp(point->name, SAFETY_PREFIX, strlen(SAFETY_PREFIX)) == 0;

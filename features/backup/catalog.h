@@ -28,6 +28,9 @@ struct catalog {
 	struct err locked;           /* a repository could not be read, because it has another key */
 };
 
+/* Returns true if @point is a hidden snapshot that exists only for a clone or for the test of a standby VM. The
+ * note of a clone's point is the ID of the clone job. */
+bool catalog_is_temporary(const struct repository_point *point);
 /* Returns whether @point is the safety snapshot of a rollback. Such a snapshot holds data that a user chose to discard,
  * so only its name or ID selects it. */
 bool catalog_is_safety_snapshot(const struct repository_point *point);

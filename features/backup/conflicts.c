@@ -6,7 +6,6 @@
 #include "agent/api/kinds.h"
 #include "base/container_names.h"
 #include "features/backup/internal.h"
-#include "features/second_site/kinds/recovery_plan.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -70,17 +69,17 @@ static void drop_labels_for_kind(struct task *t, const struct kind_ops *ops, con
 /* Drops the labels that would make the copy a member of its original's stack or recovery plan. */
 static void drop_plan_labels(struct store *store, const struct conflict_search *q)
 {
-	char names[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
+	char after[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX];
 
 	if (unpack_key(unpack_key(q->vm, "labels"), STACK_LABEL))
 		drop_label(q->changes, STACK_LABEL);
-	for (size_t i = 0, n = store_resource_names(store, SITE_PLAN_KIND, "", names, ARRAY_LEN(names)); i < n; i++) {
+	while (store_resource_names(store, SITE_PLAN_KIND, after, next, 1) > 0) {
 		struct buf stored = {0};
 		struct unpack u = {0};
 
+		memcpy(after, next[0], sizeof after);
 		drop_matching_labels(
-			unpack_key(definition_open_spec(store, SITE_PLAN_KIND, names[i], &stored, &u), "match-labels"),
-			q);
+			unpack_key(definition_open_spec(store, SITE_PLAN_KIND, after, &stored, &u), "match-labels"), q);
 		unpack_free(&u);
 		buf_free(&stored);
 	}

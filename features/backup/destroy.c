@@ -28,7 +28,7 @@ int backups_check_destroy(const struct backups *b, const char *id, const struct 
 	for (const struct store_job *job = jobs; job < jobs + n; job++) {
 		struct backup_job other;
 
-		if (job->state <= JOB_RUNNING && store_job_is_backup(job->kind) && strcmp(job->id, id) != 0 &&
+		if (job->state <= JOB_RUNNING && backup_job_kind(job->kind) && strcmp(job->id, id) != 0 &&
 		    backup_job_load(b->config.store, job->id, &other) &&
 		    strcmp(other.source.key.target, row->key.target) == 0 &&
 		    strcmp(other.source.key.uuid, row->key.uuid) == 0)

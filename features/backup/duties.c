@@ -6,7 +6,6 @@
 #include "features/backup/duties.h"
 
 #include "features/backup/skipped.h"
-#include "features/second_site/site.h"
 #include "store/database/unreadable.h"
 #include "store/volumes/rewinds.h"
 
@@ -170,14 +169,15 @@ static void match_vm(struct matching *m, const struct store_vm *vm)
 
 /* Returns whether the volume @v is backed up on its own. A volume in a recovery plan is, even while it is attached to a
  * VM, so that its standby stays current. */
-static bool volume_is_subject(struct store *store, const struct site_plans *sites, const struct store_volume *v)
+static bool volume_is_subject(struct store *store, const struct store_volume *v)
 {
-	char member[NAME_BYTES_MAX];
+	char member[NAME_BYTES_MAX], plan[NAME_BYTES_MAX];
 
 	site_volume_member(v->name, member);
 	if (subject_is_volume(store, v))
 		return store_site_role(store, member) == SITE_ACTIVE;
-	return !v->deleting && site_plan_of(sites, member) && store_site_role(store, member) == SITE_ACTIVE;
+	return !v->deleting && store_site_plan_listing(store, "volumes", v->name, plan) &&
+	       store_site_role(store, member) == SITE_ACTIVE;
 }
 
 /* A policy whose last VM is gone continues, so that the configuration on its target records that too. */
@@ -201,21 +201,18 @@ static void match_volumes(struct matching *m)
 	const uint32_t including = duties_including(m->plan, "volumes");
 	size_t n;
 	const struct store_volume *volumes = node_volumes(m->node, &n);
-	struct site_plans sites = {0};
 
-	(void)site_plans_refresh(&sites, m->store);
 	for (const struct store_volume *v = volumes; v < volumes + n; v++) {
 		uint32_t policies = including;
 		struct backup_source source;
 
 		for (size_t i = 0; i < m->plan->n_policies; i++)
 			policies |= (uint32_t)needed_has(&m->needed[i], "volume", v->name) << i;
-		if (!policies || !volume_is_subject(m->store, &sites, v) || skipped_volume(m->store, v))
+		if (!policies || !volume_is_subject(m->store, v) || skipped_volume(m->store, v))
 			continue;
 		source = subject_of_volume(m->store, v);
 		add_duties(m->plan, policies, source.vm, source.key.uuid);
 	}
-	site_plans_free(&sites);
 }
 
 static void match_files(struct matching *m)

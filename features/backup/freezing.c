@@ -17,7 +17,7 @@ enum mark_freeze freezing_choose(const struct task *t)
 	const struct backup_plan *plan = &t->backups->plan;
 	const struct backup_duty *duty = backup_plan_duty(plan, &t->spec.source.key);
 	bool is_scheduled = !t->job.id[0];
-	bool is_off = sites_manage(t) || store_level(t->backups->config.store) < FEATURE_DEFAULT_FREEZE;
+	bool is_off = t->is_site_pass || store_level(t->backups->config.store) < FEATURE_DEFAULT_FREEZE;
 
 	if (t->spec.freeze || t->spec.is_crash_consistent)
 		return t->spec.freeze ? MARK_FREEZE_REQUIRED : MARK_UNFROZEN;
@@ -26,7 +26,7 @@ enum mark_freeze freezing_choose(const struct task *t)
 
 		if (!(duty->policies & 1u << i))
 			continue;
-		if (policy->freeze && !sites_manage(t))
+		if (policy->freeze && !t->is_site_pass)
 			return MARK_FREEZE_REQUIRED;
 		is_off |= policy->crash_consistent;
 		is_off |= is_scheduled && !policy->schedule[0] && policy->interval < INTERVAL_MIN;

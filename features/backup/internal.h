@@ -11,9 +11,10 @@
 #ifndef KEDGE_BACKUP_INTERNAL_H
 #define KEDGE_BACKUP_INTERNAL_H
 
+#include "agent/job/attempt.h"
 #include "features/backup/backup.h"
-#include "features/snapshots/state.h"
 #include "features/backup/catalog.h"
+#include "features/backup/extensions.h"
 #include "features/backup/kinds/backup_target.h"
 #include "features/backup/repository/repository.h"
 #include "features/backup/skipped.h"
@@ -24,14 +25,17 @@
 #define FILE_DEFINITION "definition.msgpack"
 #define FILE_KERNEL     "kernel"
 #define FILE_INITRD     "initrd"
+#define FILE_DELTAS     "deltas.msgpack" /* the point's position in the delta chain, as a struct repository_step */
 #define DISK_IMAGE      "image"
 
 #define DEFINITION_VERSION 3 /* the highest version; subjects other than VMs always use it */
 
+struct builtin_task;
 struct capture;
+struct copy_set;
 struct mark_base;
 struct opened_point;
-struct sites;
+struct site_task;
 struct standby_trial;
 struct task;
 
@@ -51,16 +55,17 @@ struct target_health {
 struct backups {
 	struct backups_config config;
 	struct backup_plan plan;
-	struct builtin builtin;
+	const struct builtin_ops *builtin_ops;
+	const struct site_ops *site_ops;
+	struct builtin *builtin; /* opaque, like @sites: the state that was registered with the table */
+	struct sites *sites;
 	struct task *tasks;
 	struct job_gate *gate; /* passes the task_call()s of all tasks to the loop */
 	_Atomic bool is_closing;
 	uint64_t drills_tidy_at; /* store_changes() when no leftovers of drills were last found */
-	usec_t next_step, next_lead, next_tidy, next_sweep, next_probes;
+	usec_t next_step, next_lead, next_sweep, next_probes;
 	size_t swept_rows; /* the number of repositories at the last caches_step() */
 	bool is_proposing;
-	struct sites *sites; /* the state of the second-site feature; NULL until there is a recovery plan */
-	uint64_t plans_checked;
 	struct target_health targets[BACKUP_TARGETS_MAX];
 	struct target_usage usages[BACKUP_TARGETS_MAX];
 	struct {
@@ -94,27 +99,22 @@ struct task {
 	struct store_job job; /* its ID is empty for a scheduled backup and for a query */
 	struct backup_job spec;
 	struct backup_rules rules;
-	struct builtin_task builtin;
+	struct builtin_task *builtin; /* opaque, like @site; task_add() allocates them unless they are set */
+	struct site_task *site;
+	bool is_managed;   /* the module that has started the task also cancels it */
+	bool is_site_pass; /* the task is the sync pass of a recovery plan */
 	bool is_target_full;
-	bool lacks_lookup;            /* the backup has not updated its lookup files (B24) */
-	bool is_writer;               /* the task may claim ownership of its repository */
-	_Atomic bool is_streaming;    /* a standby's task that only waits for deltas and applies them */
-	_Atomic bool is_copying;      /* an instant restore that is also copying in the background */
-	uint64_t gen;                 /* the generation with which it owns the repository; 0: no claim */
-	struct buf effect;            /* commands to commit with the job's outcome or handoff */
-	struct capture *capture;      /* the state of take.c while the disks are being marked */
-	_Atomic usec_t point_time;    /* the time of the point whose data is being stored */
-	char taken[DIGEST_BYTES_MAX]; /* the ID of the last point that this task has taken */
-	bool skips_lost;              /* the next point may omit unreadable sectors (B20) */
-	uint64_t lost_bytes;          /* how much the last point has omitted as unreadable */
-	uint32_t needed_disks;        /* a bit for each disk to include even with `backup: false` */
-	usec_t next_progress;
-	enum mark_freeze failed_freeze;   /* the freeze that has failed for the last point, or MARK_UNFROZEN */
-	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] what the job is waiting for, for users; "": nothing */
-	bool has_waited;                  /* [loop] @waiting was set, so its clearing is reported too */
-	struct {                          /* [loop] a failover's answer to the other site's handover (S17) */
-		char handover[NAME_BYTES_MAX], refusal[JOB_TEXT_BYTES_MAX];
-	} consent;
+	bool lacks_lookup;              /* the backup has not updated its lookup files (B24) */
+	bool is_writer;                 /* the task may claim ownership of its repository */
+	_Atomic bool is_copying;        /* an instant restore that is also copying in the background */
+	uint64_t gen;                   /* the generation with which it owns the repository; 0: no claim */
+	struct buf effect;              /* commands to commit with the job's outcome or handoff */
+	struct capture *capture;        /* the state of take.c while the disks are being marked */
+	char taken[DIGEST_BYTES_MAX];   /* the ID of the last point that this task has taken */
+	bool skips_lost;                /* the next point may omit unreadable sectors (B20) */
+	uint64_t lost_bytes;            /* how much the last point has omitted as unreadable */
+	uint32_t needed_disks;          /* a bit for each disk to include even with `backup: false` */
+	enum mark_freeze failed_freeze; /* the freeze that has failed for the last point, or MARK_UNFROZEN */
 
 	struct request *request; /* the API request that a query answers, or NULL */
 	struct backup_query query;
@@ -126,14 +126,17 @@ struct task {
 
 	struct task_thread { /* private to task.c */
 		pthread_t id;
+		bool is_started;
 		_Atomic bool has_ended;
 		struct pending_call call;
 	} thread;
 };
 
-/* [loop] Starts the thread of the new task @t, and adds the task to b->tasks. */
+/* [loop] Adds the new task @t to b->tasks. Only the task of a job, which has the runner's thread, needs no more. */
+void task_add(struct backups *b, struct task *t);
+/* [loop] Calls task_add(), and starts a thread for @t. */
 void task_start(struct backups *b, struct task *t);
-/* [loop] Waits for the task's thread to exit, and frees the task. */
+/* [loop] Waits for the thread from task_start() to exit, if any, and frees the task. */
 void task_free(struct task *t);
 
 /* Runs @function on the loop, and returns its result. Returns -ECANCELED if kedged is stopping. */
@@ -436,8 +439,22 @@ void rollback_dry_run(struct task *t);
 
 /* ---- job.c ---- */
 
-/* The task body of every backup job: runs one attempt, and commits its outcome. */
-void backup_job_run(struct task *t);
+/* A kind of job whose attempts are tasks. A feature lists &kind.job among its jobs. */
+struct backup_job_kind {
+	struct job_kind job;
+	int (*run)(struct task *t);
+	bool writes; /* it may claim ownership of its repository */
+};
+
+#define BACKUP_JOB_KIND(kind, body, is_writer)                                           \
+	{.job = {.name = (kind), .run = backup_job_run, .placement = &backup_placement}, \
+	 .run = (body),                                                                  \
+	 .writes = (is_writer)}
+
+/* Runs one attempt of a struct backup_job_kind, and commits its outcome. */
+int backup_job_run(struct job_attempt *a, struct err *e);
+/* [any] Returns the kind called @name, or nullptr if its attempts are no tasks. */
+const struct backup_job_kind *backup_job_kind(const char *name);
 /* [any] Returns whether jobs of @kind may claim ownership of their repository. */
 bool backup_job_writes(const char *kind);
 
@@ -458,23 +475,14 @@ void configuration_pack(const struct backups *b, const char *target, struct pack
 /* Runs a rebuild job: recreates a cluster's objects, images and VMs from their backups. */
 int rebuild_run(struct task *t);
 
-/* ---- features/second_site/ ---- */
+/* ---- placement.c ---- */
 
-/* [loop] Starts and cancels the tasks of recovery plans. */
-void sites_step(struct backups *b);
-/* [any] Returns whether @t is the task of a recovery plan. The runner leaves cancelling such a task to sites_step(). */
-bool sites_manage(const struct task *t);
-/* [loop] Appends commands that delete the stored records that no recovery plan needs any more. */
-void sites_tidy(struct backups *b, struct buf *ret);
-/* [loop] Returns whether a failover test is taking a built-in snapshot of the standby @vm, or may have to roll the
- * standby back to such a snapshot. */
-bool sites_need_snapshot(struct store *store, const char *vm);
-/* [loop] Frees b->sites. */
-void sites_free(struct backups *b);
-/* Runs the job of a recovery plan, such as a handover, a failover or a test. */
-int site_job_run(struct task *t);
+extern const struct job_placement backup_placement;
 
-/* ---- runner.c, probe.c, points.c ---- */
+/* [loop] Returns whether a task on this node may claim the repository @key, or the attempt of a job waits to do so. */
+bool backups_have_writer(const struct backups *b, const struct repository_key *key);
+
+/* ---- query.c, probe.c, points.c ---- */
 
 /* [loop] Starts a query: a task that runs @run with a deadline, and then answers @r unless @r is NULL. If too many such
  * queries are running, @r gets PROTO_E_TOO_MANY instead. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Runs one attempt of a backup job: calls the function for the job's kind, and commits the outcome. */
-#include "features/snapshots/builtin.h"
+#include "features/backup/api/feature.h"
 #include "features/backup/internal.h"
 #include "store/volumes/fetch.h"
 
@@ -78,37 +78,34 @@ static int roll_back(struct task *t)
 	return t->spec.instant ? replace_run(t) : restore_roll_back(t);
 }
 
-static const struct backup_kind {
-	const char *name;
-	int (*run)(struct task *t);
-	bool writes;
-} kinds[] = {
-	{BACKUP_JOB_TAKE, take, true},
-	{BACKUP_JOB_SNAPSHOT, take, true},
-	{BUILTIN_JOB_CLONE, builtin_clone, true},
-	{BACKUP_JOB_PRUNE, repository_prune, true},
-	{BACKUP_JOB_DESTROY, destroy_run, true},
-	{BACKUP_JOB_FORGET, forget, true},
-	{BACKUP_JOB_ROLLBACK, roll_back, true},
-	{BACKUP_JOB_VERIFY, verify, false},
-	{BACKUP_JOB_RESTORE, restore_run, false},
-	{BACKUP_JOB_DRILL, drill_run, false},
-	{BACKUP_JOB_EXPORT, export_run, false},
-	{BACKUP_JOB_REBUILD, rebuild_run, false},
-	{BACKUP_JOB_SITE, site_job_run, false},
+#define ROW(...) &(const struct backup_job_kind)BACKUP_JOB_KIND(__VA_ARGS__).job
+const struct job_kind *const backup_jobs[] = {
+	ROW(BACKUP_JOB_TAKE, take, true),
+	ROW(BACKUP_JOB_SNAPSHOT, take, true),
+	ROW(BACKUP_JOB_PRUNE, repository_prune, true),
+	ROW(BACKUP_JOB_DESTROY, destroy_run, true),
+	ROW(BACKUP_JOB_FORGET, forget, true),
+	ROW(BACKUP_JOB_ROLLBACK, roll_back, true),
+	ROW(BACKUP_JOB_VERIFY, verify, false),
+	ROW(BACKUP_JOB_RESTORE, restore_run, false),
+	ROW(BACKUP_JOB_DRILL, drill_run, false),
+	ROW(BACKUP_JOB_EXPORT, export_run, false),
+	ROW(BACKUP_JOB_REBUILD, rebuild_run, false),
+	nullptr,
 };
 
-static const struct backup_kind *find_kind(const char *name)
+const struct backup_job_kind *backup_job_kind(const char *name)
 {
-	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		if (strcmp(kinds[i].name, name) == 0)
-			return &kinds[i];
-	return NULL;
+	const struct job_kind *kind = features_job_kind(name);
+
+	return kind && kind->run == backup_job_run ? CONTAINER_OF(kind, const struct backup_job_kind, job) : nullptr;
 }
 
 bool backup_job_writes(const char *kind)
 {
-	return find_kind(kind) && find_kind(kind)->writes;
+	const struct backup_job_kind *found = backup_job_kind(kind);
+
+	return found && found->writes;
 }
 
 struct backlog {
@@ -198,7 +195,7 @@ static void warn_of_attachments(struct task *t)
 	const char *kind = t->job.kind;
 	bool is_rollback = strcmp(kind, BACKUP_JOB_ROLLBACK) == 0;
 	bool is_copy = strcmp(kind, BACKUP_JOB_TAKE) == 0 || strcmp(kind, BACKUP_JOB_SNAPSHOT) == 0 ||
-		       strcmp(kind, BUILTIN_JOB_CLONE) == 0;
+		       strcmp(kind, BACKUP_JOB_CLONE) == 0;
 	size_t n = 0;
 	const struct store_volume *v = vm ? node_attached(node, vm, &n) : NULL;
 
@@ -227,18 +224,30 @@ static int report(struct task *t, int rc)
 	return commit_effect(t);
 }
 
-/* The store refuses the commands in t->effect if a volume's primary has changed meanwhile. The job is then retried. */
-void backup_job_run(struct task *t)
+static int load_rules_cb(struct task *t, void *)
 {
-	const struct backup_kind *kind = find_kind(t->job.kind);
-	int rc = kind && t->spec.source.vm[0]
-			 ? builtin_run_job(t, kind->run)
-			 : err_set(&t->error, -ENOTSUP, "the node does not support this job: upgrade it");
+	struct backups *b = t->backups;
 
+	backup_plan_refresh(&b->plan, b->config.store, b->config.node);
+	t->rules = backup_plan_rules(&b->plan, backup_plan_duty(&b->plan, &t->spec.source.key));
+	return 0;
+}
+
+/* The store refuses the commands in t->effect if a volume's primary has changed meanwhile. The job is then retried. */
+int backup_job_run(struct job_attempt *a, struct err *e)
+{
+	struct task *t = CONTAINER_OF(a->placed, struct task, control);
+	int rc = task_call(t, load_rules_cb, nullptr);
+
+	if (rc == 0)
+		rc = t->spec.source.vm[0]
+			     ? t->backups->builtin_ops->run_job(t, backup_job_kind(t->job.kind)->run)
+			     : err_set(&t->error, -ENOTSUP, "the node does not support this job: upgrade it");
 	if (t->control.cancel)
-		return;
+		return 0;
 	if (rc == 0 || rc == -EREMOTE)
 		rc = rc == 0 ? report(t, 0) : hand_off(t);
-	if (rc < 0 && !t->control.cancel && report(t, rc) < 0)
-		(void)task_sleep(t, USEC_PER_SEC); /* lets this node learn that the attempt is over */
+	if (rc == 0 || t->control.cancel || report(t, rc) == 0)
+		return 0;
+	return err_set(e, -EAGAIN, "%s", t->error.text);
 }

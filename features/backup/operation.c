@@ -5,10 +5,8 @@
 #include "base/helper.h"
 #include "base/date.h"
 #include "features/backup/anomaly.h"
-#include "features/snapshots/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
-#include "features/second_site/deltas.h"
 #include "store/database/unreadable.h"
 #include "base/mask.h"
 
@@ -179,10 +177,10 @@ static int prepare_cb(struct task *t, void *arg)
 	if (store_has_isolated(config->store, source->vm, source->key.uuid)) /* an isolated VM keeps all points */
 		op->request.keep = (struct repository_keep){0};
 	if (op->request.operation == REPOSITORY_COLLECT)
-		op->request.deltas_before = senders_first_chain(t->backups, source);
+		op->request.deltas_before = t->backups->site_ops->first_chain(t->backups, source);
 	op->request.wants_digests = true;
 	op->request.wants_lookup = wants_lookup(op);
-	op->request.shares_link = sites_must_share_link(t);
+	op->request.shares_link = t->backups->site_ops->must_share_link(t);
 	if (source->cluster[0] && strcmp(source->cluster, config->cluster) != 0)
 		text_fit(op->request.reader, sizeof op->request.reader, config->cluster);
 	op->request.revision = op->row.revision;
@@ -282,7 +280,7 @@ static int watch_cb(struct task *t, void *arg)
 	store_watch_load(store, &t->spec.source.key, &w);
 	if (w.n_disks == 0 && entry->request->points > 0)
 		w.n_disks = (uint32_t)n;
-	if (anomaly_observe(&w, entry->request->number, t->point_time, disks, n))
+	if (anomaly_observe(&w, entry->request->number, t->control.point_time, disks, n))
 		store_watch_encode(&w, "", &entry->commands);
 	return 0;
 }
@@ -489,7 +487,7 @@ int operation_open(struct operation *op)
 	struct task *t = op->task;
 	bool is_builtin = store_target_is_builtin(t->spec.source.key.target);
 	struct preparation preparation = {.op = op};
-	int rc = is_builtin && needs_ownership(op) ? builtin_place(t) : 0;
+	int rc = is_builtin && needs_ownership(op) ? t->backups->builtin_ops->place(t) : 0;
 
 	preparation.location.is_awaited = t->deadline != 0;
 	if (t->deadline && !op->request.patience_sec)
@@ -500,9 +498,10 @@ int operation_open(struct operation *op)
 		rc = make_cache(op);
 	if (rc < 0)
 		return rc;
-	return is_builtin ? builtin_start(op, needs_ownership(op) || op->copies ||
-						      op->request.operation == REPOSITORY_SCRUB)
-			  : start_external(op, &preparation.location);
+	if (!is_builtin)
+		return start_external(op, &preparation.location);
+	return t->backups->builtin_ops->start(op, needs_ownership(op) || op->copies ||
+							  op->request.operation == REPOSITORY_SCRUB);
 }
 
 int operation_await_ready(struct operation *op)

@@ -8,8 +8,6 @@
 #include "features/backup/partial.h"
 
 #include "features/backup/rebuild/rebuild.h"
-#include "features/second_site/kinds/recovery_plan.h"
-#include "features/second_site/site.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -88,36 +86,19 @@ static void add_volumes_and_images(const struct backup_plan *plan, const char *t
 	free(images);
 }
 
-static void add_recovery_plans(const struct site_plans *sites, const char *target, struct needed *needed)
-{
-	for (const struct recovery_plan_spec *site = sites->v; site < sites->v + sites->n; site++) {
-		if (strcmp(site->target, target) != 0)
-			continue;
-		needed_add(needed, SITE_PLAN_KIND, site->name);
-		for (size_t i = 0; i < site->n_sets; i++)
-			needed_add(needed, BACKUP_SET_KIND, site->sets[i]);
-		for (size_t i = 0; i < site->n_balancers; i++)
-			needed_add(needed, REBUILD_BALANCER, site->balancers[i].name);
-	}
-}
-
-static void add_other_vms(const struct backup_plan *plan, const struct site_plans *sites, const char *target,
-			  struct needed *needed)
+static void add_other_vms(const struct backup_plan *plan, const char *target, struct needed *needed)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(needed->node, &n);
 
-	for (size_t i = 0; i < n; i++) {
-		const struct recovery_plan_spec *site = site_plan_of(sites, vms[i].spec.name);
-
-		if ((site && strcmp(site->target, target) == 0) || belongs_on(plan, target, vms[i].spec.uuid))
+	for (size_t i = 0; i < n; i++)
+		if (belongs_on(plan, target, vms[i].spec.uuid))
 			needed_add_alone(needed, "vm", vms[i].spec.name);
-	}
 }
 
-bool partial_find(const struct backup_plan *plan, const char *target, struct needed *ret)
+bool partial_find(const struct backups *b, const char *target, struct needed *ret)
 {
-	struct site_plans sites = {0};
+	const struct backup_plan *plan = &b->plan;
 	uint32_t policies = 0;
 
 	CHECK(ret->n == 0); /* an object that is there alone would hide its needs */
@@ -125,16 +106,14 @@ bool partial_find(const struct backup_plan *plan, const char *target, struct nee
 		policies |= (uint32_t)(strcmp(plan->policies[i].target, target) == 0) << i;
 	if (policies & duties_including(plan, "configuration") || !(policies & duties_with_needs(plan)))
 		return false;
-	(void)site_plans_refresh(&sites, ret->store);
 	add_selected_vms(plan, policies & duties_with_needs(plan), ret);
 	add_balancers(ret);
 	add_volumes_and_images(plan, target, ret);
-	add_recovery_plans(&sites, target, ret);
 	for (size_t i = 0; i < plan->n_policies; i++)
 		if (policies & 1u << i)
 			needed_add(ret, BACKUP_POLICY_KIND, plan->policies[i].name);
-	add_other_vms(plan, &sites, target, ret);
-	site_plans_free(&sites);
+	b->site_ops->add_needs(target, ret);
+	add_other_vms(plan, target, ret);
 	return true;
 }
 
@@ -222,7 +201,7 @@ void partial_pack(const struct backups *b, const char *target, struct pack *p)
 	struct pack all = {.out = &whole};
 	struct unpack u;
 
-	if (!partial_find(&b->plan, target, &needed)) {
+	if (!partial_find(b, target, &needed)) {
 		configuration_pack(b, target, p);
 		return;
 	}

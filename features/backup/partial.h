@@ -11,7 +11,7 @@
 struct backups;
 
 /* Returns whether the configuration on @target is partial. If so, its objects are added to the empty @ret. */
-bool partial_find(const struct backup_plan *plan, const char *target, struct needed *ret);
+bool partial_find(const struct backups *b, const char *target, struct needed *ret);
 
 /* Returns whether policies back up the configuration, but only without what @vm needs. */
 bool partial_omits(const struct backup_plan *plan, struct store *store, const struct store_vm *vm);

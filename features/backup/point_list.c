@@ -4,7 +4,7 @@
 
 #include "features/backup/kinds/skipped_disks.h"
 #include "features/backup/results.h"
-#include "features/snapshots/builtin.h"
+#include "features/backup/internal.h"
 
 #include <string.h>
 
@@ -98,7 +98,7 @@ const struct result point_list_result = {"PointList", point_list_keys};
 static void pack_point(struct task *t, const struct catalog *catalog, const struct found_point *found, struct pack *p)
 {
 	const struct backup_source *source = &catalog->sources[found->source];
-	const struct builtin_holders *holders = builtin_find_holders(t, &source->key);
+	const struct builtin_holders *holders = t->backups->builtin_ops->find_holders(t, &source->key);
 	const struct point_row row = {.source = source,
 				      .point = &found->point,
 				      .holders = holders ? holders->of : nullptr,

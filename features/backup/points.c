@@ -2,7 +2,6 @@
  * Lists repositories and restore points, and selects one point. A search starts with the repositories that the store
  * records. It then browses the targets for those that any cluster has left there, and lists the points of each
  * repository with the wanted VM name. An unreadable target or repository becomes a warning. */
-#include "features/snapshots/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
 #include "features/backup/point_list.h"
@@ -284,7 +283,7 @@ static void list_source(struct search *s, size_t source)
 	for (size_t i = op.n_points; i-- > 0;) {
 		bool counts = !catalog_is_safety_snapshot(&op.points[i]);
 
-		if (builtin_is_temporary(&op.points[i]))
+		if (catalog_is_temporary(&op.points[i]))
 			continue;
 		s->found.points[s->found.n_points++] = (struct found_point){op.points[i], source, counts && !has_later};
 		has_later |= counts;

@@ -211,7 +211,7 @@ static int spare_cb(struct task *t, void *arg)
 	for (const struct store_job *job = jobs; job < jobs + n; job++) {
 		struct backup_job other;
 
-		if (job->state > JOB_RUNNING || !store_job_is_backup(job->kind) || strcmp(job->id, t->job.id) == 0 ||
+		if (job->state > JOB_RUNNING || !backup_job_kind(job->kind) || strcmp(job->id, t->job.id) == 0 ||
 		    !backup_job_load(config->store, job->id, &other) || !other.point[0] ||
 		    memcmp(&other.source.key, &t->spec.source.key, sizeof other.source.key) != 0)
 			continue;

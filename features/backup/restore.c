@@ -2,7 +2,7 @@
  * Restores and rollbacks (docs/internals/backups.md). Each attempt reads from the replicated state what is left to do.
  * First the job creates or locks the disks. Then it moves to the primary of each disk, and writes the point's data. */
 #include "base/container_names.h"
-#include "features/snapshots/builtin.h"
+#include "features/backup/internal.h"
 #include "features/backup/rebuild/rebuild.h"
 #include "features/backup/restore_order.h"
 #include "store/volumes/replacement.h"
@@ -113,7 +113,7 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	struct command_restore_begin begin = {.attempt = t->job.attempt};
 	struct buf documents = {0}, images = {0}, encoded = {0};
 	struct pack p = {.out = &documents};
-	node_set_t holders = builtin_shadow_nodes(t, point);
+	node_set_t holders = t->backups->builtin_ops->shadow_nodes(t, point);
 	int rc;
 
 	memcpy(begin.job, t->job.id, sizeof begin.job);
@@ -311,7 +311,7 @@ static int send_disks(struct operation *op, struct fill *fill)
 	for (size_t i = 0; rc == 0 && i < fill->n; i++) {
 		if (!fill->disks[i].name[0])
 			continue;
-		rc = builtin_restore_shadow(op, fill->disks[i].name, &fill->filled[i]);
+		rc = op->task->backups->builtin_ops->restore_shadow(op, fill->disks[i].name, &fill->filled[i]);
 		fill->may_have_written |= rc != -ENOTSUP;
 		if (rc == -ENOTSUP)
 			rc = restore_send_disk(op, &fill->disks[i]);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The restore job: restores one VM, and warns of anything in the result that an administrator would not expect. */
-#include "features/snapshots/builtin.h"
+#include "features/backup/internal.h"
 
 #include <string.h>
 

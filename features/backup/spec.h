@@ -9,6 +9,7 @@
 #include "store/store.h"
 
 #define BACKUP_JOB_TAKE    BACKUP_JOB_PREFIX
+#define BACKUP_JOB_CLONE   BACKUP_JOB_PREFIX "-clone"
 #define BACKUP_JOB_VERIFY  BACKUP_JOB_PREFIX "-verify"
 #define BACKUP_JOB_PRUNE   BACKUP_JOB_PREFIX "-prune"
 #define BACKUP_JOB_DESTROY BACKUP_JOB_PREFIX "-destroy"

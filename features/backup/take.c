@@ -2,9 +2,8 @@
  * Takes a restore point. The task claims the repository, and starts kedge-backup. Once the target is known to work, it
  * marks the VM's disks, which fixes their content at one instant. It then passes a read-only view of each disk, and the
  * VM's definition, to kedge-backup. For a built-in snapshot, reflink copies (shadows) can replace the views. */
-#include "features/snapshots/builtin.h"
+#include "features/backup/internal.h"
 #include "base/storage/data_file.h"
-#include "features/second_site/deltas.h"
 #include "features/backup/keep.h"
 #include "features/backup/freezing.h"
 #include "features/backup/partial.h"
@@ -54,7 +53,7 @@ node_id_t take_node(const struct backups_config *config, const struct subject *s
  * also takes the final point of a VM that is leaving, and a built-in snapshot of a standby before a test. */
 static enum site_role role_max(const struct task *t)
 {
-	if (!sites_manage(t))
+	if (!t->is_site_pass)
 		return SITE_ACTIVE;
 	return store_target_is_builtin(t->spec.source.key.target) ? SITE_STANDBY : SITE_LEAVING;
 }
@@ -104,7 +103,7 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	c = t->capture;
 	c->mark = *result;
 	c->is_done = true;
-	senders_place_point(t, &c->place.delta);
+	t->backups->site_ops->place_point(t, &c->place.delta);
 }
 
 /* Finds the disks that this backup leaves out. The snapshot before a failover test includes every disk (S11). */
@@ -112,7 +111,7 @@ static void find_skipped(struct task *t, const struct store_vm *vm, struct skipp
 {
 	const struct backups_config *config = &t->backups->config;
 	bool is_builtin = store_target_is_builtin(t->spec.source.key.target);
-	uint32_t among = sites_manage(t) && is_builtin ? 0 : ~t->needed_disks;
+	uint32_t among = t->is_site_pass && is_builtin ? 0 : ~t->needed_disks;
 
 	if (is_builtin)
 		among &= skipped_by_snapshots(config->store, config->node, vm);
@@ -156,7 +155,7 @@ static int describe(struct task *t, struct capture *c, const struct subject *s)
 		return 0;
 	}
 	definition_pack(&t->backups->config, s->vm, &c->definition);
-	senders_compare_skipped(t, c->skipped.set, &c->place.delta);
+	t->backups->site_ops->compare_skipped(t, c->skipped.set, &c->place.delta);
 	memcpy(c->kernel, s->vm->kernel_digest, sizeof c->kernel);
 	memcpy(c->initrd, s->vm->initrd_digest, sizeof c->initrd);
 	return 0;
@@ -419,8 +418,8 @@ static int mark(struct task *t, struct capture *c)
 	if (rc == 0)
 		blank_skipped(c);
 	if (rc == 0 && !c->request.places[0])
-		t->point_time = c->mark.wall;
-	if (rc < 0 || !c->request.places[0] || builtin_await_shadows(t, &c->mark, c->disks) == 0)
+		t->control.point_time = c->mark.wall;
+	if (rc < 0 || !c->request.places[0] || t->backups->builtin_ops->await_shadows(t, &c->mark, c->disks) == 0)
 		return rc;
 	if (t->control.cancel)
 		return task_cancelled(t);
@@ -488,7 +487,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 
 	text_fit(op.request.point, sizeof op.request.point, base);
 	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
-	op.request.wants_shadows = t->builtin.wants_shadows = may_use_shadows && builtin_wants_shadows(t);
+	op.request.wants_shadows = t->backups->builtin_ops->choose_shadows(t, may_use_shadows);
 	rc = open_repository(&op, name);
 	if (rc > 0) {
 		operation_close(&op);
@@ -496,7 +495,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 	}
 	if (rc == 0 && op.ready.has_base && base[0] && strcmp(base, op.row.base) == 0)
 		take_read_tokens(&op.tokens, c.request.bases[0]);
-	builtin_shadow_places(t, &op.ready, c.request.places);
+	t->backups->builtin_ops->shadow_places(t, &op.ready, c.request.places);
 	if (rc == 0)
 		rc = mark(t, &c);
 	if (rc == 0)
@@ -508,7 +507,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
 		rc = operation_finish(&op);
 	operation_close(&op);
 	if (rc == 0)
-		senders_await(t, &c.place.delta);
+		t->backups->site_ops->await_delta(t, &c.place.delta);
 	repository_note_damage(t, &op);
 	memcpy(t->taken, op.result.point, sizeof t->taken);
 	t->lost_bytes = op.result.lost_bytes;
@@ -523,7 +522,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_use
  * the Object Lock, because the VM is down during a handover. */
 static void note_success(struct task *t)
 {
-	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0, cannot_start = skipped_mounts_warn(t);
+	bool is_unlocked = !t->is_site_pass && repository_protect(t) < 0, cannot_start = skipped_mounts_warn(t);
 	bool is_at_risk =
 		is_unlocked || cannot_start || t->lacks_lookup || t->rules.lacks_zone || freezing_is_at_risk(t);
 
@@ -544,7 +543,7 @@ static int take_as_owner(struct task *t, const char *name, const struct store_re
 	rc = take(t, name, may_use_base ? row->base : "", true);
 	if (rc == -ESTALE)
 		rc = take(t, name, "", false);
-	if (rc < 0 && builtin_leave_full_nodes(t, row->points))
+	if (rc < 0 && t->backups->builtin_ops->leave_full_nodes(t, row->points))
 		rc = take(t, name, "", false);
 	if (rc == 0)
 		note_success(t);
@@ -565,7 +564,7 @@ int take_point(struct task *t, const char *name)
 	if (rc == 0 && name[0] && row.points > 0)
 		rc = find_snapshot(t, name);
 	if (rc == 0)
-		rc = builtin_check_quota(t);
+		rc = t->backups->builtin_ops->check_quota(t);
 	if (rc != 0)
 		return rc < 0 ? rc : 0;
 	return take_as_owner(t, name, &row);

@@ -21,17 +21,29 @@ static void *thread_cb(void *arg)
 	return NULL;
 }
 
-void task_start(struct backups *b, struct task *t)
+void task_add(struct backups *b, struct task *t)
 {
+	CHECK(!t->backups && b->builtin_ops && b->site_ops);
 	t->backups = b;
+	t->builtin = t->builtin ? t->builtin : xcalloc(1, b->builtin_ops->task_bytes);
+	t->site = t->site ? t->site : xcalloc(1, b->site_ops->task_bytes);
 	t->next = b->tasks;
 	b->tasks = t;
+}
+
+void task_start(struct backups *b, struct task *t)
+{
+	CHECK(t->run && !t->job.id[0]); /* agent/job/runner.c runs the jobs */
+	task_add(b, t);
+	t->thread.is_started = true;
 	CHECK(pthread_create(&t->thread.id, NULL, thread_cb, t) == 0);
 }
 
 void task_free(struct task *t)
 {
-	CHECK(pthread_join(t->thread.id, NULL) == 0);
+	CHECK(!t->thread.is_started || pthread_join(t->thread.id, NULL) == 0);
+	free(t->builtin);
+	free(t->site);
 	buf_free(&t->effect);
 	buf_free(&t->answer);
 	pending_call_forget(&t->thread.call);

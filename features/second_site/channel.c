@@ -18,7 +18,7 @@
 
 /* ---- functions that run on the event loop ---- */
 
-bool channels_manage(const struct task *t)
+static bool channels_manage(const struct task *t)
 {
 	return t->run == channel_read || t->run == channel_write;
 }
@@ -70,6 +70,7 @@ static void start_channel(struct backups *b, const struct site_plans *plans, con
 		return;
 	c = xcalloc(1, sizeof *c);
 	c->task.run = run;
+	c->task.is_managed = true;
 	c->task.spec.source.key = repository_key(plan->target, "");
 	memcpy(c->peer, plan->peer, sizeof c->peer);
 	c->target_revision = revision_of(b, plan->target);

@@ -279,7 +279,7 @@ static void run(struct task *t)
 
 /* ---- starting the watchers, and their interface for jobs ---- */
 
-bool config_watch_manages(const struct task *t)
+static bool config_watch_manages(const struct task *t)
 {
 	return t->run == run;
 }
@@ -295,7 +295,7 @@ static struct config_watch *find_watcher(const struct backups *b, const char *pl
 void config_watch_step(struct backups *b)
 {
 	char plans[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
-	size_t n = b->sites && node_leads(b->config.node)
+	size_t n = node_leads(b->config.node)
 			   ? store_resource_names(b->config.store, SITE_PLAN_KIND, "", plans, ARRAY_LEN(plans))
 			   : 0;
 	struct store_resource row;
@@ -310,6 +310,7 @@ void config_watch_step(struct backups *b)
 		if (!c) {
 			c = xcalloc(1, sizeof *c);
 			c->task.run = run;
+			c->task.is_managed = true;
 			text_fit(c->task.job.object, sizeof c->task.job.object, plans[i]);
 			task_start(b, &c->task);
 		}

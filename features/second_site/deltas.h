@@ -8,10 +8,8 @@
 #ifndef KEDGE_BACKUP_SITE_DELTAS_H
 #define KEDGE_BACKUP_SITE_DELTAS_H
 
-#include "features/backup/internal.h"
+#include "features/second_site/internal.h"
 
-/* The file in a restore point that records the point's position in the delta chain, as a struct repository_step. */
-#define FILE_DELTAS "deltas.msgpack"
 /* Stored instead of a delta number if no delta of the chain may be applied after the restore point. */
 #define DELTAS_ENDED        UINT32_MAX
 #define DELTAS_PER_RPO      5
@@ -23,8 +21,6 @@ struct standby_sync;
 
 /* [loop] Starts and cancels the tasks that write and read heartbeats. @plans must outlive these tasks. */
 void channels_step(struct backups *b, const struct site_plans *plans);
-/* [any] Returns true if @t writes or reads heartbeats. Only channels_step() starts and cancels such tasks. */
-bool channels_manage(const struct task *t);
 
 /* ---- runner.c ---- */
 
@@ -45,8 +41,6 @@ void senders_step(struct backups *b, const struct site_plans *plans);
 /* [loop] Tells each sender when a new heartbeat of the other site has arrived. The sender needs that time to bound the
  * lag (D5). */
 void senders_listen(struct backups *b);
-/* [any] Returns true if @t is a sender. Only senders_step() starts and cancels senders. */
-bool senders_manage(const struct task *t);
 /* [loop] Returns true if the sender for the repository @key needs a new backup, and the back-off has expired. */
 bool senders_want_point(const struct backups *b, const struct repository_key *key);
 /* [loop] Returns the number of the oldest delta chain that may still be in use; a prune deletes the earlier chains.

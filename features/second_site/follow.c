@@ -311,7 +311,7 @@ void follow_stream(struct standby_sync *p)
 		return;
 	memcpy(newest, p->row.deltas.newest, sizeof newest);
 	if (open_follower(&f, p, 0) == 0 && (read_head(&f) == 1 || f.chain) && confirm(&f, false) == 0) {
-		p->task->is_streaming = true;
+		p->task->site->is_streaming = true;
 		while (await_next(&f) == 1 && clock_boottime() < end &&
 		       (strcmp(newest, p->row.deltas.newest) == 0 || strcmp(p->newest.id, p->row.deltas.newest) == 0))
 			continue;

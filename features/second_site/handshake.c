@@ -58,9 +58,9 @@ void handshake_report(const struct backups *b, const char *plan, struct heartbea
 		memcpy(entry->handover, id, sizeof id);
 	entry->is_taking = job.site_action == SITE_FAIL_OVER && job.awaits_peer;
 	for (const struct task *t = b->tasks; entry->is_taking && t; t = t->next)
-		if (strcmp(t->job.id, id) == 0 && !t->control.cancel && t->consent.handover[0]) {
-			memcpy(entry->answered, t->consent.handover, sizeof entry->answered);
-			text_fit(entry->obstacle, sizeof entry->obstacle, t->consent.refusal);
+		if (strcmp(t->job.id, id) == 0 && !t->control.cancel && t->site->consent.handover[0]) {
+			memcpy(entry->answered, t->site->consent.handover, sizeof entry->answered);
+			text_fit(entry->obstacle, sizeof entry->obstacle, t->site->consent.refusal);
 		}
 }
 
@@ -88,8 +88,7 @@ int handshake_check_standbys(const struct backups *b, const struct recovery_plan
 
 static int show_cb(struct task *t, void *text)
 {
-	text_fit(t->waiting, sizeof t->waiting, text);
-	t->has_waited = true;
+	text_fit(t->control.waiting, sizeof t->control.waiting, text);
 	return 0;
 }
 
@@ -299,8 +298,8 @@ static int answer_cb(struct task *t, void *arg)
 		a->refusal = p->mismatch;
 	if (!a->refusal.code && plan && !p->is_leaving && p->has_active)
 		(void)!handshake_check_standbys(t->backups, plan, t->spec.no_start, &a->refusal);
-	memcpy(t->consent.handover, p->handover, sizeof t->consent.handover);
-	text_fit(t->consent.refusal, sizeof t->consent.refusal, a->refusal.text);
+	memcpy(t->site->consent.handover, p->handover, sizeof t->site->consent.handover);
+	text_fit(t->site->consent.refusal, sizeof t->site->consent.refusal, a->refusal.text);
 	return 0;
 }
 

@@ -10,6 +10,7 @@
 
 #include "features/backup/internal.h"
 #include "features/second_site/kinds/recovery_plan.h"
+#include "features/second_site/site.h"
 
 #define SITE_PASS_KIND "site-pass" /* task.job.kind of a sync pass; task.job.object names the member */
 
@@ -39,8 +40,29 @@ struct standby_sync {
 	struct lineage lineage;
 };
 
-/* ---- runner.c ---- */
+/* The state of the second site in one task. */
+struct site_task {
+	_Atomic bool is_streaming; /* a standby's task that only waits for deltas and applies them */
+	struct {                   /* [loop] a failover's answer to the other site's handover (S17) */
+		char handover[NAME_BYTES_MAX], refusal[JOB_TEXT_BYTES_MAX];
+	} consent;
+};
 
+/* ---- runner.c, test_snapshot.c, job.c ---- */
+
+/* [loop] Creates the state for b->sites. */
+struct sites *sites_new(void);
+/* [loop] Starts and cancels the tasks of recovery plans. */
+void sites_step(struct backups *b);
+/* [loop] Appends commands that delete the stored records that no recovery plan needs any more. */
+void sites_tidy(struct backups *b, struct buf *ret);
+/* [loop] Returns whether a failover test is taking a built-in snapshot of the standby @vm, or may have to roll the
+ * standby back to such a snapshot. */
+bool sites_need_snapshot(struct store *store, const char *vm);
+/* [loop] Frees b->sites. */
+void sites_free(struct backups *b);
+/* Runs the job of a recovery plan, such as a handover, a failover or a test. */
+int site_job_run(struct task *t);
 /* [loop] Returns the plan called @name as the last step of the runner has loaded it, or NULL. */
 const struct recovery_plan_spec *site_current_plan(const struct backups *b, const char *name);
 

@@ -6,7 +6,7 @@
 #ifndef KEDGE_BACKUP_SITE_OBJECTS_H
 #define KEDGE_BACKUP_SITE_OBJECTS_H
 
-#include "features/second_site/kinds/recovery_plan.h"
+#include "features/second_site/internal.h"
 #include "features/backup/rebuild/rebuild.h"
 #include "store/backups/site_notes.h"
 
@@ -17,8 +17,6 @@ struct standby_sync;
 /* [loop] On the leader, starts a configuration watcher for each plan. Cancels the watchers that are no longer
  * needed. */
 void config_watch_step(struct backups *b);
-/* [any] Returns true if @t is a configuration watcher. */
-bool config_watch_manages(const struct task *t);
 /* Waits until the configuration watcher of the job's plan is idle; it stays idle during the job. With @is_needed, the
  * watcher first reads the other site's configuration once more. Returns -EREMOTE if this node is not the leader. */
 [[nodiscard]] int config_watch_await(struct task *t, bool is_needed);

@@ -5,6 +5,7 @@
 #include "features/second_site/deltas.h"
 #include "features/second_site/health.h"
 #include "features/second_site/internal.h"
+#include "features/second_site/objects.h"
 #include "features/second_site/selection.h"
 
 #include <stdlib.h>
@@ -21,6 +22,9 @@ struct sites {
 	struct site_plans plans;
 	uint64_t changes;  /* store_changes() at the last step */
 	uint64_t selected; /* store_changes() when the plans' selected members were last up to date */
+	uint64_t checked;  /* store_changes() when the store was last found to have no plan */
+	usec_t next_tidy;
+	bool has_had_plans;
 	size_t turn;
 	usec_t started[RECOVERY_PLANS_MAX][RECOVERY_MEMBERS_MAX]; /* when each member's last sync pass began */
 	usec_t next;                                              /* no pass is due earlier, unless the store changes */
@@ -39,13 +43,11 @@ static bool may_start(const struct backups *b, const char *member, const struct 
 	size_t n = 0;
 
 	for (const struct task *t = b->tasks; t; t = t->next) {
-		n += is_pass(t) && !t->is_streaming;
+		n += is_pass(t) && !t->site->is_streaming;
 		if (is_pass(t) && strcmp(t->job.object, member) == 0)
 			return false;
-		if (is_writer && t->is_writer && memcmp(&t->spec.source.key, &source->key, sizeof source->key) == 0)
-			return false;
 	}
-	return n < limit;
+	return n < limit && !(is_writer && backups_have_writer(b, &source->key));
 }
 
 /* Starts a sync pass for the member @v if may_start() allows it, and returns true if it did. */
@@ -63,6 +65,7 @@ static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan,
 	t->run = standby_sync_run;
 	t->spec.source = source;
 	t->is_writer = is_writer;
+	t->is_managed = t->is_site_pass = true;
 	text_fit(t->job.kind, sizeof t->job.kind, SITE_PASS_KIND);
 	memcpy(t->job.object, row->vm, sizeof t->job.object);
 	task_start(b, t);
@@ -143,16 +146,19 @@ static void start_due_passes(struct backups *b, usec_t now)
 	}
 }
 
-void sites_step(struct backups *b)
+struct sites *sites_new(void)
+{
+	return xcalloc(1, sizeof(struct sites));
+}
+
+/* Starts and cancels the sync passes, senders and channels. */
+static void step_members(struct backups *b)
 {
 	uint64_t changes = store_changes(b->config.store);
 	usec_t now = clock_boottime();
 	struct sites *s = b->sites;
 
-	if (!s && b->plans_checked != changes && store_plans_stamp(b->config.store).count > 0)
-		s = b->sites = xcalloc(1, sizeof *s);
-	b->plans_checked = changes;
-	if (!s || (s->changes == changes && now < s->next))
+	if (s->changes == changes && now < s->next)
 		return;
 	s->changes = changes;
 	s->next = now + USEC_PER_SEC; /* check again soon: the leader can change without a store change */
@@ -166,14 +172,22 @@ void sites_step(struct backups *b)
 	channels_step(b, &s->plans);
 }
 
-const struct recovery_plan_spec *site_current_plan(const struct backups *b, const char *name)
+void sites_step(struct backups *b)
 {
-	return b->sites ? site_plan_named(&b->sites->plans, name) : nullptr;
+	struct sites *s = b->sites;
+
+	if (!s->has_had_plans && s->checked != store_changes(b->config.store))
+		s->has_had_plans = store_plans_stamp(b->config.store).count > 0;
+	s->checked = store_changes(b->config.store);
+	if (!s->has_had_plans)
+		return;
+	step_members(b);
+	config_watch_step(b);
 }
 
-bool sites_manage(const struct task *t)
+const struct recovery_plan_spec *site_current_plan(const struct backups *b, const char *name)
 {
-	return is_pass(t);
+	return site_plan_named(&b->sites->plans, name);
 }
 
 bool sites_must_share_link(const struct task *t)
@@ -199,20 +213,20 @@ static bool is_obsolete(const struct backups_config *config, const struct site_n
 	       !store_spec(config->store, SITE_PLAN_KIND, note->plan, NULL);
 }
 
-/* Appends commands that delete obsolete notes, at most every TIDY_EVERY. It does not rely on b->sites, which is NULL if
+/* Appends commands that delete obsolete notes, at most every TIDY_EVERY. It also runs without plans, in case
  * the last plan was deleted under another leader. */
 static void tidy_notes(struct backups *b, struct buf *ret)
 {
 	size_t n = 0;
 
-	if (clock_boottime() < b->next_tidy)
+	if (clock_boottime() < b->sites->next_tidy)
 		return;
 	for (struct site_note note = {0}; n < TIDY_MAX && store_site_note_next(b->config.store, "", &note);)
 		if (is_obsolete(&b->config, &note)) {
 			site_note_delete(&note, ret);
 			n++;
 		}
-	b->next_tidy = n < TIDY_MAX ? clock_boottime() + TIDY_EVERY : 0;
+	b->sites->next_tidy = n < TIDY_MAX ? clock_boottime() + TIDY_EVERY : 0;
 }
 
 /* Appends the commands that update the members which a plan selects by stack or label. A plan with an active job is
@@ -223,7 +237,7 @@ static void select_members(struct backups *b, struct buf *ret)
 	struct sites *s = b->sites;
 	char job[NAME_BYTES_MAX];
 
-	if (!s || s->selected == store_changes(store))
+	if (!s->has_had_plans || s->selected == store_changes(store))
 		return;
 	for (size_t i = 0; i < s->plans.n && ret->len == 0; i++)
 		if (!store_site_job(store, s->plans.v[i].name, job))
@@ -249,7 +263,7 @@ void sites_tidy(struct backups *b, struct buf *ret)
 {
 	struct command_site_drop drop = {0};
 
-	while (b->sites && store_site_orphan(b->config.store, drop.vm, drop.vm))
+	while (b->sites->has_had_plans && store_site_orphan(b->config.store, drop.vm, drop.vm))
 		if (!site_plan_of(&b->sites->plans, drop.vm) && !is_tombstone(b, drop.vm))
 			message_encode(&command_site_drop_type, &drop, ret);
 	if (ret->len == 0)
@@ -260,7 +274,6 @@ void sites_tidy(struct backups *b, struct buf *ret)
 
 void sites_free(struct backups *b)
 {
-	if (b->sites)
-		site_plans_free(&b->sites->plans);
+	site_plans_free(&b->sites->plans);
 	free(b->sites);
 }

@@ -3,6 +3,8 @@
  * note's `number` is 1 while the other site's configuration shows the VM as active, and otherwise 0. */
 #include "features/second_site/selection.h"
 
+#include "features/backup/needs.h"
+
 #include "base/container_names.h"
 
 #include <stdlib.h>
@@ -24,7 +26,7 @@ static bool selects(struct store *store, const struct recovery_plan_spec *plan, 
 	return matches;
 }
 
-bool selection_matches(struct store *store, const struct site_plans *plans, const char *vm)
+static bool selection_matches(struct store *store, const struct site_plans *plans, const char *vm)
 {
 	for (size_t i = 0; i < plans->n; i++)
 		if (selects(store, &plans->v[i], vm))
@@ -175,4 +177,41 @@ void selection_find_gaps(const struct backups_config *config, const struct site_
 			      "plan at both sites");
 		}
 	}
+}
+
+void selection_find_vms(struct store *store, const struct store_vm *vms, size_t n, bool *ret)
+{
+	struct site_plans plans = {0};
+
+	(void)site_plans_refresh(&plans, store);
+	for (size_t i = 0; i < n; i++)
+		ret[i] = site_plan_of(&plans, vms[i].spec.name) || selection_matches(store, &plans, vms[i].spec.name);
+	site_plans_free(&plans);
+}
+
+void selection_add_needs(const char *target, struct needed *needed)
+{
+	struct site_plans plans = {0};
+	size_t n;
+	const struct store_vm *vms = node_vms(needed->node, &n);
+
+	(void)site_plans_refresh(&plans, needed->store);
+	for (size_t k = 0; k < plans.n; k++) {
+		const struct recovery_plan_spec *plan = &plans.v[k];
+
+		if (strcmp(plan->target, target) != 0)
+			continue;
+		needed_add(needed, SITE_PLAN_KIND, plan->name);
+		for (size_t i = 0; i < plan->n_sets; i++)
+			needed_add(needed, BACKUP_SET_KIND, plan->sets[i]);
+		for (size_t i = 0; i < plan->n_balancers; i++)
+			needed_add(needed, REBUILD_BALANCER, plan->balancers[i].name);
+	}
+	for (size_t i = 0; i < n; i++) {
+		const struct recovery_plan_spec *plan = site_plan_of(&plans, vms[i].spec.name);
+
+		if (plan && strcmp(plan->target, target) == 0)
+			needed_add_alone(needed, "vm", vms[i].spec.name);
+	}
+	site_plans_free(&plans);
 }

@@ -13,8 +13,11 @@ void selection_follow_own(const struct backups_config *config, const struct reco
 /* Appends to t->effect the commands that update the plan's selected members from the other site's configuration. @carry
  * is the state of an object sync. */
 int selection_follow_peer_cb(struct task *t, void *carry);
-/* Returns true if the stacks or labels of any plan match @vm, even if @vm is not a member yet. */
-bool selection_matches(struct store *store, const struct site_plans *plans, const char *vm);
+/* Sets the element of @ret for each of the @n @vms that a plan lists, or that its stacks or labels match, even if the
+ * VM is not a member yet. */
+void selection_find_vms(struct store *store, const struct store_vm *vms, size_t n, bool *ret);
+/* Adds to a partial configuration the plans on @target and what they name. Their VMs come last, without their needs. */
+void selection_add_needs(const char *target, struct needed *needed);
 
 typedef void (*selection_visit)(void *ctx, const char *vm, const char *problem);
 

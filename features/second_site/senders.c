@@ -14,7 +14,7 @@
 #define AWAIT_FOR    (10 * USEC_PER_SEC)
 #define AWAIT_POLL   (50 * USEC_PER_MS)
 
-bool senders_manage(const struct task *t)
+static bool senders_manage(const struct task *t)
 {
 	return t->run == sender_run;
 }
@@ -43,13 +43,14 @@ static bool init_sender(const struct backups *b, const struct recovery_plan_spec
 	    !store_resource(config->store, BACKUP_TARGET_KIND, plan->target, &target))
 		return false;
 	site_view_load(config->store, config->node, member, &v);
-	*ret = (struct sender){
-		.task = {.run = sender_run, .spec.source = site_source(config->store, plan->target, &v.row)},
-		.period = plan->rpo / DELTAS_PER_RPO,
-		.idle_period = plan->rpo / HEARTBEATS_PER_RPO,
-		.peer_time = USEC_INFINITY,
-		.term = v.row.term,
-		.target_revision = target.revision};
+	*ret = (struct sender){.task = {.run = sender_run,
+					.is_managed = true,
+					.spec.source = site_source(config->store, plan->target, &v.row)},
+			       .period = plan->rpo / DELTAS_PER_RPO,
+			       .idle_period = plan->rpo / HEARTBEATS_PER_RPO,
+			       .peer_time = USEC_INFINITY,
+			       .term = v.row.term,
+			       .target_revision = target.revision};
 	text_fit(ret->task.spec.source.cluster, sizeof ret->task.spec.source.cluster, config->cluster);
 	text_fit(ret->task.job.object, sizeof ret->task.job.object, member);
 	memcpy(ret->peer, plan->peer, sizeof ret->peer);
@@ -180,7 +181,7 @@ void senders_await(struct task *t, const struct repository_delta *place)
 	struct repository_delta copy = *place;
 	usec_t end = clock_boottime() + AWAIT_FOR;
 
-	while (place->chain && sites_manage(t) && task_call(t, is_pending_cb, &copy) == CALL_YES &&
+	while (place->chain && t->is_site_pass && task_call(t, is_pending_cb, &copy) == CALL_YES &&
 	       clock_boottime() < end && task_sleep(t, AWAIT_POLL) == 0)
 		continue;
 }

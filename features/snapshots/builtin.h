@@ -11,6 +11,7 @@
 #define KEDGE_BACKUP_BUILTIN_BUILTIN_H
 
 #include "features/backup/internal.h"
+#include "features/snapshots/state.h"
 
 #define BUILTIN_NAME      "snapshots"
 #define BUILTIN_DIRECTORY "volumes/" BUILTIN_NAME /* in the data directory, on the file system of the volumes */
@@ -54,6 +55,8 @@ struct builtin_view {
 void builtin_load_view(const struct backups *b, const char *uuid, struct builtin_view *ret);
 /* [loop] A task_function that fills the struct builtin_view @view for the task's repository. */
 int builtin_load_view_cb(struct task *t, void *view);
+/* [loop] Fills @ret with the nodes that hold the snapshots of the VM @uuid. Availability is as seen from this node. */
+void builtin_holders(const struct backups *b, const char *uuid, struct builtin_holders *ret);
 /* [any] Returns true if damage is recorded for the repository, or a holder has a failing disk. */
 bool builtin_is_suspect(const struct builtin_view *view);
 /* Chooses the nodes that hold the task's repository, brings their copies up to date, and commits the choice. The task
@@ -96,7 +99,10 @@ bool builtin_suggest_former(struct task *t, const struct builtin_view *view);
 [[nodiscard]] int builtin_start(struct operation *op, bool needs_all);
 /* [loop] Tells the running kedge-backup processes how many bytes they must now leave free for this node's volumes. */
 void builtin_update_reserve(struct backups *b);
-/* [loop] Closes the memory file that builtin_update_reserve() writes. */
+/* [loop] Serves an incoming connection that asks for the protocol kedge-snapshot/1. @first has the @n bytes that the
+ * listener has already read. Takes ownership of @fd. */
+void builtin_accept(struct backups *b, int fd, const uint8_t *first, size_t n);
+/* [loop] Frees b->builtin, with the memory file that builtin_update_reserve() writes. */
 void builtin_free(struct backups *b);
 
 /* ---- upkeep.c ---- */
@@ -143,6 +149,8 @@ void builtin_sweep(struct task *t);
 /* Returns true if the task's target and this node's file system allow the next snapshot to consist of reflinks
  * (shadows, B18). */
 bool builtin_wants_shadows(struct task *t);
+/* Decides whether the task's next snapshot consists of shadows, if they @are_allowed, and returns that. */
+bool builtin_choose_shadows(struct task *t, bool are_allowed);
 /* Sets @ret to the list of "NODE:DIRECTORY" places in which the volume engines are to create the shadows of a new
  * snapshot. Sets @ret to "" if the snapshot cannot use shadows. */
 void builtin_shadow_places(struct task *t, const struct repository_ready *ready, char ret[ENGINE_PLACES_BYTES]);
@@ -164,8 +172,5 @@ int builtin_clone(struct task *t);
 /* Sets t->spec.point to the ID of the restore point called @name. Succeeds without a change if there is no such
  * point. */
 [[nodiscard]] int builtin_find_point(struct task *t, const char *name);
-/* [any] Returns true if @point is a hidden snapshot that exists only for a clone or for the test of a standby VM. The
- * note of a clone's point is the ID of the clone job. */
-bool builtin_is_temporary(const struct repository_point *point);
 
 #endif

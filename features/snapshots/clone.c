@@ -8,12 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Only hidden snapshots have a colon in their name; users cannot choose such a name. */
-bool builtin_is_temporary(const struct repository_point *point)
-{
-	return strchr(point->name, ':') != NULL;
-}
-
 int builtin_find_point(struct task *t, const char *name)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};

@@ -198,7 +198,7 @@ static bool has_enough_copies(const struct placement *p)
 {
 	if (p->set.n == 0)
 		return false;
-	if (p->task->builtin.is_tidying)
+	if (p->task->builtin->is_tidying)
 		return !(p->has_absent || p->has_doubt) || p->set.n >= p->view.wanted;
 	return !builtin_is_snapshot(p->task) || p->set.n + count_absent(p) >= p->view.wanted;
 }
@@ -280,7 +280,7 @@ static int verify_set(struct task *t, const struct copy_set *set, bool accept_lo
  * up nothing: their copies become the only former ones, and repair the others when their nodes return (B25). */
 static bool only_keeps_absent(const struct placement *p, const struct copy_set *kept)
 {
-	bool ret = builtin_is_snapshot(p->task) && !p->task->builtin.is_tidying && !p->has_doubt &&
+	bool ret = builtin_is_snapshot(p->task) && !p->task->builtin->is_tidying && !p->has_doubt &&
 		   kept->n == p->set.n && !builtin_is_suspect(&p->view);
 
 	for (size_t i = 0; i < kept->n; i++)
@@ -330,9 +330,9 @@ static int commit_set(struct placement *p)
 		command.copies[n++] = (struct snapshot_copy){node->row.number, node->copy};
 	}
 	CHECK(n > 0); /* B14: a repository keeps at least one holder */
-	p->task->builtin.shortage =
+	p->task->builtin->shortage =
 		count_staying(&p->set) < p->view.wanted && p->has_refusal ? p->problem : (struct err){0};
-	p->task->builtin.lacks_space = p->is_full;
+	p->task->builtin->lacks_space = p->is_full;
 	rc = verify_without(p, find_dropped(p, command.copies, n), &kept);
 	return rc < 0 ? rc : builtin_commit(p->task, &command);
 }
@@ -376,7 +376,7 @@ static int place_once(struct placement *p)
 		if (p->avoided & node_set_of(p->view.nodes[i].row.node))
 			p->view.nodes[i].row.leaving = true;
 	rc = choose_holders(p);
-	if (rc == 0 && t->builtin.wants_shadows)
+	if (rc == 0 && t->builtin->wants_shadows)
 		follow_replicas(p);
 	if (t->control.cancel)
 		return task_cancelled(t);
@@ -392,7 +392,7 @@ static int place(struct task *t, node_set_t avoided)
 	struct placement *p;
 	int rc;
 
-	if (t->gen && t->builtin.placed_gen == t->gen)
+	if (t->gen && t->builtin->placed_gen == t->gen)
 		return 0;
 	p = xcalloc(1, sizeof *p);
 	do {
@@ -403,7 +403,7 @@ static int place(struct task *t, node_set_t avoided)
 		rc = place_once(p);
 	} while (rc == -EAGAIN && p->may_change && !p->is_last_try && task_sleep(t, RETRY_AFTER) == 0);
 	free(p);
-	t->builtin.placed_gen = rc == 0 ? t->gen : 0;
+	t->builtin->placed_gen = rc == 0 ? t->gen : 0;
 	return rc == -EAGAIN ? -EINVAL : rc;
 }
 
@@ -470,7 +470,7 @@ static bool replace_full(struct task *t, uint32_t points)
 	if (!full || t->control.cancel)
 		return false;
 	t->gen = 0;
-	t->builtin.wants_shadows = false;
+	t->builtin->wants_shadows = false;
 	if (repository_claim(t) < 0 || place(t, full) < 0 || task_call(t, builtin_load_view_cb, &view) < 0)
 		return false;
 	for (size_t i = 0; i < view.n_nodes; i++)

@@ -187,7 +187,7 @@ static bool take_ownership(const struct task *t, const struct sweep *s)
 	buf_free(&found);
 	if (is_own)
 		return true;
-	for (size_t i = 0; i < s->n_found && !(t->backups->builtin.was_upgraded && rc == -ENOENT); i++)
+	for (size_t i = 0; i < s->n_found && !(t->backups->builtin->was_upgraded && rc == -ENOENT); i++)
 		if (!s->found[i].is_listed && !mark_as_foreign(s, &s->found[i]))
 			return false;
 	if (file_replace(path, owner, n, 0600, NULL) < 0)
@@ -199,8 +199,8 @@ void builtin_open(struct backups *b)
 {
 	struct store_node self;
 
-	b->builtin.was_upgraded = store_node(b->config.store, b->config.self, &self) &&
-				  !store_replica_label(b->config.store, NULL, b->config.self).cluster[0];
+	b->builtin->was_upgraded = store_node(b->config.store, b->config.self, &self) &&
+				   !store_replica_label(b->config.store, NULL, b->config.self).cluster[0];
 }
 
 /* Runs classify_cb(), and retries for up to JOIN_WAIT until this node is in the store. Other nodes send copies to a new
@@ -266,7 +266,7 @@ void builtin_sweep(struct task *t)
 
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
 	(void)find_copies(&s);
-	t->backups->builtin.is_unused = s.n_found == 0;
+	t->backups->builtin->is_unused = s.n_found == 0;
 	if (task_call(t, classify_cb, &s) < 0)
 		s.n_found = s.n_listed = 0;
 	if (s.n_found && !take_ownership(t, &s))

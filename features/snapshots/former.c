@@ -93,7 +93,7 @@ static int verify_and_discard(struct task *t, const struct builtin_view *view)
 			command.copies[n++] = (struct snapshot_copy){node->row.number, node->former};
 	}
 	CHECK(listed.n <= SNAPSHOT_COPIES_MAX && n <= FORMER_COPIES_MAX);
-	if (n == 0 || listed.n == 0 || (listed.n < view->wanted && !t->builtin.lacks_space))
+	if (n == 0 || listed.n == 0 || (listed.n < view->wanted && !t->builtin->lacks_space))
 		return 0;
 	rc = verify_listed(t, view, &listed);
 	return rc < 0 ? rc : builtin_commit(t, &command);

@@ -55,7 +55,7 @@ static uint64_t bytes_to_keep(const struct backups_config *config)
 
 void builtin_update_reserve(struct backups *b)
 {
-	struct builtin *builtin = &b->builtin;
+	struct builtin *builtin = b->builtin;
 	uint64_t bytes = builtin->has_reserve ? bytes_to_keep(&b->config) : builtin->reserve_bytes;
 
 	if (bytes != builtin->reserve_bytes && pwrite(builtin->reserve, &bytes, sizeof bytes, 0) == sizeof bytes)
@@ -66,7 +66,7 @@ void builtin_update_reserve(struct backups *b)
  * file on first use. The descriptor is shared, and must not be closed. */
 static int reserve_cb(struct task *t, void *ret_fd)
 {
-	struct builtin *builtin = &t->backups->builtin;
+	struct builtin *builtin = t->backups->builtin;
 
 	if (!builtin->has_reserve) {
 		builtin->reserve = memfd_create("reserve", MFD_CLOEXEC);
@@ -82,8 +82,9 @@ static int reserve_cb(struct task *t, void *ret_fd)
 
 void builtin_free(struct backups *b)
 {
-	if (b->builtin.has_reserve)
-		(void)close(b->builtin.reserve);
+	if (b->builtin->has_reserve)
+		(void)close(b->builtin->reserve);
+	free(b->builtin);
 }
 
 /* ---- starting kedge-backup ---- */
@@ -102,7 +103,7 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 
 		if (rc == 0 && file_make_folder(location.url, 0700, &ignored) == 0) {
 			rc = builtin_claim_empty_directory(t);
-			t->backups->builtin.was_opened = true;
+			t->backups->builtin->was_opened = true;
 		}
 	}
 	if (rc == 0 && op->request.operation != REPOSITORY_SERVE)
@@ -134,7 +135,7 @@ static void free_links(struct link *links, size_t n)
 /* Authenticates the connection in @h with this node's certificate, and stores the session keys in @ret. */
 static int do_handshake(struct task *t, struct net_bulk_handshake *h, struct bulk_handover *ret)
 {
-	const struct backups_config *config = &t->backups->config;
+	const struct builtin *config = t->backups->builtin;
 	struct net_bulk_identity *id = NULL;
 	int rc = net_bulk_identity_load(config->ca_cert, config->cert, config->key, &id, &t->error);
 
@@ -152,7 +153,7 @@ static int do_handshake(struct task *t, struct net_bulk_handshake *h, struct bul
 static int dial(struct task *t, const struct store_node *node, enum net_mss mss, struct link *ret)
 {
 	struct pollfd connected = {.fd = -1, .events = POLLOUT};
-	int rc = net_bulk_dial(node->address, t->backups->config.listen, mss, &connected.fd, &t->error);
+	int rc = net_bulk_dial(node->address, t->backups->builtin->listen, mss, &connected.fd, &t->error);
 	uint32_t number = 0;
 	struct net_bulk_handshake h = {
 		.fd = connected.fd, .is_client = true, .probe = mss != NET_MSS_MIN, .ret_number = &number};
@@ -262,16 +263,16 @@ static int admit_cb(struct task *t, void *arg)
 	uint32_t number = *(const uint32_t *)arg;
 	size_t served = 0;
 
-	t->builtin.link = NULL;
+	t->builtin->link = NULL;
 	if (number == 0)
 		return -EAGAIN;
 	if (!store_node_is_member(config->store, number) || !net_peer_is_up(config->net, number_node(number)))
 		return err_set(&t->error, -EAGAIN, "node %u is not a connected member", number);
 	for (const struct task *other = t->backups->tasks; other; other = other->next)
-		served += other->builtin.is_serving;
+		served += other->builtin->is_serving;
 	CHECK(served <= SERVED_MAX); /* only this function admits links, so the limit always holds */
-	t->builtin.is_serving = served < SERVED_MAX;
-	return t->builtin.is_serving ? 0 : err_set(&t->error, -EAGAIN, "%d links are served already", SERVED_MAX);
+	t->builtin->is_serving = served < SERVED_MAX;
+	return t->builtin->is_serving ? 0 : err_set(&t->error, -EAGAIN, "%d links are served already", SERVED_MAX);
 }
 
 /* Does the handshake of an incoming link, and runs a kedge-backup that serves a local copy until the link closes. This
@@ -279,7 +280,7 @@ static int admit_cb(struct task *t, void *arg)
 static void serve(struct task *t)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_SERVE};
-	struct incoming_link *in = t->builtin.link;
+	struct incoming_link *in = t->builtin->link;
 	struct link *link = xcalloc(1, sizeof *link);
 	uint32_t number = 0;
 	struct net_bulk_handshake h = {.fd = in->fd, .first = in->first, .n_first = in->n_first, .ret_number = &number};
@@ -296,7 +297,7 @@ static void serve(struct task *t)
 	if (rc == 0)
 		rc = operation_finish(&op);
 	operation_close(&op);
-	t->backups->builtin.was_opened = true; /* request a sweep: the copy may be obsolete by now */
+	t->backups->builtin->was_opened = true; /* request a sweep: the copy may be obsolete by now */
 	if (rc < 0)
 		log_debug("incoming snapshot link: %s", t->error.text);
 }
@@ -345,16 +346,16 @@ static bool make_room(const struct backups *b)
 	size_t n = 0, displaced = 0;
 
 	for (const struct task *t = b->tasks; t; t = t->next)
-		if (t->builtin.link && t->builtin.link->is_displaced)
+		if (t->builtin->link && t->builtin->link->is_displaced)
 			displaced++;
-		else if (t->builtin.link && n < HANDSHAKES_MAX)
-			pending[n++] = t->builtin.link;
+		else if (t->builtin->link && n < HANDSHAKES_MAX)
+			pending[n++] = t->builtin->link;
 	if (n == HANDSHAKES_MAX && displaced < HANDSHAKES_MAX)
 		evict_handshake(pending, n);
 	return n < HANDSHAKES_MAX || displaced < HANDSHAKES_MAX;
 }
 
-void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n)
+void builtin_accept(struct backups *b, int fd, const uint8_t *first, size_t n)
 {
 	struct task *t;
 
@@ -364,11 +365,12 @@ void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n)
 	}
 	t = xcalloc(1, sizeof *t);
 	t->run = serve;
-	t->builtin.is_background = true;
-	t->builtin.link = xcalloc(1, sizeof *t->builtin.link);
-	t->builtin.link->fd = fd;
-	read_source(fd, &t->builtin.link->source);
-	t->builtin.link->n_first = n;
-	memcpy(t->builtin.link->first, first, n);
+	t->is_managed = true;
+	t->builtin = xcalloc(1, sizeof *t->builtin);
+	t->builtin->link = xcalloc(1, sizeof *t->builtin->link);
+	t->builtin->link->fd = fd;
+	read_source(fd, &t->builtin->link->source);
+	t->builtin->link->n_first = n;
+	memcpy(t->builtin->link->first, first, n);
 	task_start(b, t);
 }

@@ -28,7 +28,7 @@ void builtin_scrub(struct task *t)
 		op = (struct operation){.task = t,
 					.request = {.operation = REPOSITORY_SCRUB,
 						    .read_percent = 100,
-						    .bytes_per_sec = t->backups->config.scrub_bytes_per_sec}};
+						    .bytes_per_sec = t->backups->builtin->scrub_bytes_per_sec}};
 		rc = operation_run(&op);
 		operation_close(&op);
 	} while (rc < 0 && !is_conclusive(t, &op) && ++tries < TRIES && task_sleep(t, PAUSE) == 0);
@@ -45,7 +45,7 @@ void builtin_scrub(struct task *t)
  * due for a scrub. Clones and images share blocks too, so a bad block may be in any snapshot on the node. */
 static void track_bad_blocks(struct backups *b, size_t n_rows)
 {
-	struct scrub_round *round = &b->builtin.scrub;
+	struct scrub_round *round = &b->builtin->scrub;
 	uint64_t bad_blocks[NODES_MAX + 1] = {0};
 	size_t n;
 	const struct store_volume *volumes = node_volumes(b->config.node, &n);
@@ -81,7 +81,7 @@ static bool is_overdue(const struct store_repository *row, usec_t every, usec_t 
  * recorded failure causes a retry. */
 static bool is_due(const struct backups *b, const struct store_repository *row, node_set_t suspects)
 {
-	bool is_time = is_overdue(row, b->config.scrub_every, clock_cluster());
+	bool is_time = is_overdue(row, b->builtin->scrub_every, clock_cluster());
 	struct builtin_holders holders;
 	node_set_t nodes = 0;
 	node_id_t first = 0;
@@ -99,7 +99,7 @@ static bool is_due(const struct backups *b, const struct store_repository *row, 
 
 const struct store_repository *builtin_next_scrub(struct backups *b, const struct store_repository *rows, size_t n)
 {
-	struct scrub_round *round = &b->builtin.scrub;
+	struct scrub_round *round = &b->builtin->scrub;
 	size_t next = 0;
 
 	if (n == 0)

@@ -20,6 +20,12 @@ bool builtin_wants_shadows(struct task *t)
 	       (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == BTRFS_SUPER_MAGIC);
 }
 
+bool builtin_choose_shadows(struct task *t, bool are_allowed)
+{
+	t->builtin->wants_shadows = are_allowed && builtin_wants_shadows(t);
+	return t->builtin->wants_shadows;
+}
+
 /* Where the shadows of a repository are: "NODE:DIRECTORY" for each holder that is up, and the set of those nodes. */
 struct places {
 	char text[ENGINE_PLACES_BYTES];

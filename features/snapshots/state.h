@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The state that the built-in snapshot target keeps in struct backups and in struct task. */
+ * The state that the built-in snapshot target keeps behind struct backups and struct task. */
 #ifndef KEDGE_BACKUP_BUILTIN_STATE_H
 #define KEDGE_BACKUP_BUILTIN_STATE_H
 
-#include "features/snapshots/holders.h"
-
-struct copy_set;
+#include "features/backup/extensions.h"
 
 /* The built-in target's state on this node. Zero-initialize. */
 struct builtin {
+	const char *listen, *ca_cert, *cert, *key; /* for connections to other nodes' snapshot storage */
+	usec_t replace_after;                      /* when a down node's snapshot copies are replaced; 0: never */
+	usec_t scrub_every;                        /* the interval between scrubs of snapshots; 0: never */
+	uint64_t scrub_bytes_per_sec;              /* the read rate of such a scrub; 0: unlimited */
+
 	bool has_reserve;
 	int reserve; /* a memory file with the number of bytes that snapshots must leave free on this node */
 	uint64_t reserve_bytes;
@@ -32,7 +35,6 @@ struct builtin {
 
 /* The built-in target's state in one task. */
 struct builtin_task {
-	bool is_background; /* the task belongs to no job and no policy */
 	bool is_tidying;
 	bool wants_shadows;         /* the snapshot is to use reflinks, so put the copies on the replicas' nodes */
 	uint64_t placed_gen;        /* the generation in which builtin_place() has last succeeded */

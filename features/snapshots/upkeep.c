@@ -51,7 +51,7 @@ static int check_abandoned_cb(struct task *t, void *id)
 {
 	struct store_job job;
 
-	if (sites_need_snapshot(t->backups->config.store, t->spec.source.vm))
+	if (t->backups->site_ops->needs_snapshot(t->backups->config.store, t->spec.source.vm))
 		return -EBUSY;
 	return store_job(t->backups->config.store, id, &job) && job.state <= JOB_RUNNING ? -EBUSY : 0;
 }
@@ -62,7 +62,7 @@ static void keep_abandoned(struct task *t, struct operation *list)
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->n_points; i++)
-		if (builtin_is_temporary(&list->points[i]) &&
+		if (catalog_is_temporary(&list->points[i]) &&
 		    task_call(t, check_abandoned_cb, list->points[i].note) == 0)
 			list->points[kept++] = list->points[i];
 	list->n_points = kept;
@@ -102,15 +102,15 @@ static int tidy(struct task *t)
 	int rc;
 
 	t->gen = 0;
-	t->builtin.is_tidying = true;
-	t->builtin.wants_shadows = false;
+	t->builtin->is_tidying = true;
+	t->builtin->wants_shadows = false;
 	rc = repository_claim(t);
 	if (rc == 0)
 		rc = repository_row(t, &row);
 	if (rc == 0)
 		rc = row.points == 0 ? 1 : clean_repository(t, &row);
-	if (rc == 0 && t->builtin.shortage.code)
-		rc = err_set(&t->error, -EAGAIN, "%s", t->builtin.shortage.text);
+	if (rc == 0 && t->builtin->shortage.code)
+		rc = err_set(&t->error, -EAGAIN, "%s", t->builtin->shortage.text);
 	if (rc >= 0)
 		return builtin_end_ownership(t, rc == 1 ? SNAPSHOT_DROP : SNAPSHOT_RELEASE);
 	if (t->gen && !t->control.cancel)
@@ -146,7 +146,7 @@ struct holder_summary {
 /* Returns true if @node has been down for at least @after. If @after is 0, the result is always false. */
 static bool is_down_for(const struct backups *b, node_id_t node, usec_t after)
 {
-	usec_t since = b->builtin.down_since[node];
+	usec_t since = b->builtin->down_since[node];
 
 	return since && after && clock_boottime() - since >= after;
 }
@@ -165,8 +165,8 @@ static struct holder_summary summarize_holders(const struct backups *b, const st
 			c.first = c.first ? c.first : node->row.node;
 		} else {
 			c.has_down = true;
-			c.is_waiting |= !is_down_for(b, node->row.node, b->config.replace_after);
-			c.may_reboot |= !is_down_for(b, node->row.node, b->config.replace_after / REBOOT_DIVISOR);
+			c.is_waiting |= !is_down_for(b, node->row.node, b->builtin->replace_after);
+			c.may_reboot |= !is_down_for(b, node->row.node, b->builtin->replace_after / REBOOT_DIVISOR);
 		}
 	}
 	return c;
@@ -240,7 +240,7 @@ static int finish_job(struct task *t, int rc, bool was_tidy)
 
 	if (forgets && rc == -EINVAL && is_forgotten(t)) /* the snapshot is deleted; only repacking failed */
 		rc = 0;
-	if (rc == 0 && strcmp(t->job.kind, BUILTIN_JOB_CLONE) == 0)
+	if (rc == 0 && strcmp(t->job.kind, BACKUP_JOB_CLONE) == 0)
 		return 0;
 	if (rc == 0 && was_tidy && !forgets) {
 		if (builtin_end_ownership(t, SNAPSHOT_RELEASE) < 0)
@@ -279,7 +279,7 @@ static int place_and_run(struct task *t, int (*run)(struct task *t))
 	bool is_snapshot = strcmp(t->job.kind, BACKUP_JOB_SNAPSHOT) == 0;
 	int rc = is_snapshot ? repository_claim(t) : 0;
 
-	t->builtin.wants_shadows = is_snapshot && builtin_wants_shadows(t);
+	t->builtin->wants_shadows = is_snapshot && builtin_wants_shadows(t);
 	if (rc == 0 && is_snapshot)
 		rc = builtin_place(t);
 	if (rc == 0)
@@ -357,7 +357,7 @@ static struct task *background_task(void (*run)(struct task *t))
 	struct task *t = xcalloc(1, sizeof *t);
 
 	t->run = run;
-	t->builtin.is_background = true;
+	t->is_managed = true;
 	return t;
 }
 
@@ -400,7 +400,7 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 		return false; /* tidying would clear the error of the failing scheduled snapshots */
 	return (summary.first ? summary.first == b->config.self : node_leads(b->config.node)) &&
 	       needs_tidying(&view, &summary) && !has_writer(b, &row->key) &&
-	       !sites_need_snapshot(b->config.store, row->vm);
+	       !b->site_ops->needs_snapshot(b->config.store, row->vm);
 }
 
 /* Starts tidying the next repository that is due. Only one repository is tidied at a time, and one call examines at
@@ -408,7 +408,7 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 static void start_tidying(struct backups *b, const struct store_repository *rows, size_t n)
 {
 	for (size_t i = 0; i < n && i < BUILTIN_ROWS_PER_STEP && !is_running(b, tidy_in_background); i++) {
-		const struct store_repository *row = &rows[b->builtin.next_row++ % n];
+		const struct store_repository *row = &rows[b->builtin->next_row++ % n];
 
 		if (is_due(b, row))
 			start_for(b, row, tidy_in_background);
@@ -427,7 +427,7 @@ static void start_scrub(struct backups *b, const struct store_repository *rows, 
  * SWEEP_EVERY has passed. The periodic sweep is skipped while there are neither repositories nor local copies. */
 static void start_sweep(struct backups *b, const struct store_repository *rows, size_t n, usec_t now)
 {
-	struct builtin *builtin = &b->builtin;
+	struct builtin *builtin = b->builtin;
 	struct store_stamp stamp = {.count = n};
 	bool is_changed;
 
@@ -447,7 +447,7 @@ static void start_sweep(struct backups *b, const struct store_repository *rows, 
 static void track_down_nodes(struct backups *b, usec_t now)
 {
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
-		usec_t *since = &b->builtin.down_since[node];
+		usec_t *since = &b->builtin->down_since[node];
 
 		if (node == b->config.self || net_peer_is_up(b->config.net, node))
 			*since = 0;
@@ -461,9 +461,9 @@ void builtin_step(struct backups *b, usec_t now)
 	const struct store_repository *rows = b->plan.rows;
 	size_t first = 0, n = 0;
 
-	if (now < b->builtin.next_step)
+	if (now < b->builtin->next_step)
 		return;
-	b->builtin.next_step = now + STEP_EVERY;
+	b->builtin->next_step = now + STEP_EVERY;
 	if (b->tasks)
 		builtin_update_reserve(b);
 	while (first < b->plan.n_rows && !store_target_is_builtin(rows[first].key.target))

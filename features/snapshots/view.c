@@ -37,7 +37,7 @@ static bool has_alert(struct store *store, const char *prefix, const struct stor
 
 static bool is_known_down(const struct backups *b, const struct store_node *node)
 {
-	usec_t since = b->builtin.down_since[node->node];
+	usec_t since = b->builtin->down_since[node->node];
 
 	return (since && clock_boottime() - since >= BUILTIN_PATIENCE) || has_alert(b->config.store, "down", node) ||
 	       has_alert(b->config.store, "node-shut-down", node);
@@ -123,13 +123,13 @@ void builtin_holders(const struct backups *b, const char *uuid, struct builtin_h
 
 static int holders_cb(struct task *t, void *)
 {
-	builtin_holders(t->backups, t->builtin.holders_of, &t->builtin.holders);
+	builtin_holders(t->backups, t->builtin->holders_of, &t->builtin->holders);
 	return 0;
 }
 
 const struct builtin_holders *builtin_find_holders(struct task *t, const struct repository_key *key)
 {
-	struct builtin_task *known = &t->builtin;
+	struct builtin_task *known = t->builtin;
 
 	if (!store_target_is_builtin(key->target))
 		return nullptr;

@@ -67,11 +67,6 @@ struct repository_key repository_key(const char *target, const char *uuid)
 	return key;
 }
 
-bool store_job_is_backup(const char *kind)
-{
-	return strncmp(kind, BACKUP_JOB_PREFIX, strlen(BACKUP_JOB_PREFIX)) == 0;
-}
-
 static void read_row(sqlite3_stmt *st, struct store_repository *ret)
 {
 	*ret = (struct store_repository){.version = sql_u64(st, 3),

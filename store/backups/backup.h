@@ -10,7 +10,7 @@
 #define BACKUP_POLICY_KIND    "backup-policy"
 #define BACKUP_DRILL_PREFIX   "drill-"      /* of the name of a drill's VM */
 #define BACKUP_DRILL_LABEL    "kedge-drill" /* of that VM; its value is the original's name */
-#define BACKUP_JOB_PREFIX     "backup"      /* of the job kinds that backup/ assigns and runs */
+#define BACKUP_JOB_PREFIX     "backup"      /* of the job kinds that work on a repository */
 #define BACKUP_JOB_SITE       BACKUP_JOB_PREFIX "-site"
 #define BACKUP_JOB_SNAPSHOT   BACKUP_JOB_PREFIX "-snapshot"
 #define BACKUP_JOB_ROLLBACK   BACKUP_JOB_PREFIX "-rollback"
@@ -169,7 +169,6 @@ struct store_stamp {
 
 /* [any] */
 struct repository_key repository_key(const char *target, const char *uuid);
-bool store_job_is_backup(const char *kind);
 
 /* Everything below is [loop]. If there is no row, @ret is zeroed except for its key. */
 bool store_repository(struct store *s, const struct repository_key *key, struct store_repository *ret);

@@ -70,7 +70,8 @@ static bool is_of_other_job(struct store *s, const char *id)
 {
 	struct store_job job;
 
-	return s->level >= FEATURE_DIRECT_IMPORTS && store_job(s, id, &job) && !store_job_is_backup(job.kind);
+	return s->level >= FEATURE_DIRECT_IMPORTS && store_job(s, id, &job) &&
+	       strncmp(job.kind, BACKUP_JOB_PREFIX, strlen(BACKUP_JOB_PREFIX)) != 0;
 }
 
 static bool is_current(struct store *s, const char *id, uint32_t attempt, struct store_result *r)

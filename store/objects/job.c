@@ -91,7 +91,8 @@ void store_job_spec(struct store *s, const char *id, struct buf *ret)
 /* The backups of a deleted VM stay in its project, so jobs of two projects can have the same name for two objects. */
 static void check_active(struct store *s, const struct command_job_create *c, struct store_result *r)
 {
-	const char *project = s->level >= FEATURE_OWNERS && store_job_is_backup(c->kind) ? s->entry.project : "";
+	bool uses_repository = strncmp(c->kind, BACKUP_JOB_PREFIX, strlen(BACKUP_JOB_PREFIX)) == 0;
+	const char *project = s->level >= FEATURE_OWNERS && uses_repository ? s->entry.project : "";
 	sqlite3_stmt *st = sql_query(&s->q,
 				     "SELECT count(*), min(CASE WHEN j.kind=?1 AND object=?2"
 				     " AND ?4 IN ('', ifnull(o.project, ?4)) THEN id END) FROM jobs j"

@@ -37,7 +37,7 @@ static void run_for(struct world *w, usec_t duration)
 			size_t n = store_jobs(h->store, &jobs);
 			struct buf entry = {0};
 
-			if (job_next_entry(h->node, h->store, jobs, n, wall(w), &entry))
+			if (job_next_entry(h->node, h->store, jobs, n, wall(w), nullptr, &entry))
 				propose(w, h, &entry);
 			free(jobs);
 		}

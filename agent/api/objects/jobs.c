@@ -3,8 +3,10 @@
 #include "agent/api/objects/jobs.h"
 
 #include "agent/api/apply/apply_platform.h"
+#include "agent/api/feature.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/vms/system_disk.h"
+#include "agent/job/attempt.h"
 #include "store/volumes/declaration.h"
 #include "store/volumes/successor.h"
 
@@ -179,7 +181,7 @@ static struct job_row describe_job(struct api *api, const struct store_job *job)
 
 	if (job->state != JOB_SUCCEEDED)
 		row.error = job->error;
-	else if (store_job_is_backup(job->kind))
+	else if (job_lane_of(features_job_kind(job->kind)) == JOB_LANE_PLACED)
 		row.warning = job->error;
 	else
 		row.result = job->error;

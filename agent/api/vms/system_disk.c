@@ -245,4 +245,4 @@ static int run(struct job_attempt *a, struct err *e)
 	return err_set(e, -ECANCELED, "cancelled");
 }
 
-const struct job_kind system_disk_job = {"system-disk", run};
+const struct job_kind system_disk_job = {.name = "system-disk", .run = run, .only_sends_requests = true};

@@ -1,29 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Defines the alert types of backups and recovery sites. After a change, run `unit_reference --write` to update the
- * reference manual. */
+ * Defines the alert types of backups. After a change, run `unit_reference --write` to update the reference manual. */
 #include "base/version.h"
 #include "features/backup/api/feature.h"
 
 /* clang-format off */
 const struct alert_type backup_alerts[] = {
-	[ALERT_SNAPSHOTS_DEGRADED] = {
-		.code = "snapshots-degraded", .severity = ALERT_WARNING,
-		.cause = "Fewer than two nodes with a copy of the VM's [snapshots](../guides/snapshots.md) are up; critical "
-			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed. "
-			 "The remedy names an [older copy](../guides/snapshots-older-copy.md) if only that is reachable.",
-		.remedy = "start or remove a node that is down, free space, or wait for the copy (kedge snapshot ls NAME)",
-		.resolved = "has all copies of its snapshots again",
-		.object_kind = "vm",
-	},
-	[ALERT_SNAPSHOTS_ORPHANED] = {
-		.code = "snapshots-orphaned", .severity = ALERT_WARNING,
-		.cause = "The VM was deleted. Its snapshots stay in the cluster until they are deleted too, "
-			 "and may be the only copy of its data.",
-		.remedy = "undelete or restore the VM; if its data is no longer needed, "
-			  "run `kedge backup rm NAME --target builtin`",
-		.resolved = "no longer has snapshots without a VM",
-		.object_kind = "vm",
-	},
 	[ALERT_BACKUP_UNCOVERED] = {
 		.code = "backup-uncovered", .severity = ALERT_WARNING,
 		.cause = "VMs, volumes, images or secrets are in no backup policy, and have had no backup for a day. "
@@ -133,34 +114,6 @@ const struct alert_type backup_alerts[] = {
 		.cause = "The target's key exists only in this cluster. If the cluster is lost, its backups cannot be read.",
 		.remedy = "store the output of `kedge backup key export NAME` outside the cluster",
 		.resolved = "no longer has an unexported key",
-	},
-	[ALERT_SITE_CONFLICT] = {
-		.code = "site-conflict", .severity = ALERT_CRITICAL,
-		.cause = "The other site of a recovery plan has taken the VM over without a handover, so both may be "
-			 "running it. See [failback](../guides/second-site-failback.md).",
-		.remedy = "choose a version with `kedge site failback PLAN` or `kedge site failover PLAN --keep-local`",
-		.resolved = "is no longer in conflict with the other site",
-	},
-	[ALERT_SITE_NOT_READY] = {
-		.code = "site-not-ready", .severity = ALERT_WARNING,
-		.cause = "A standby is missing or incomplete, cannot be updated, would not start, or is older than the `max-age` "
-			 "of its recovery plan; an active VM is not backed up to the plan's target; or the other site no "
-			 "longer reports. Both sites raise it, and the text gives the reason.",
-		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
-		.resolved = "is ready for a failover between sites again",
-	},
-	[ALERT_SITE_UNCONFIRMED] = {
-		.code = "site-unconfirmed", .severity = ALERT_WARNING,
-		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or runs "
-			 "a release that is too old.",
-		.remedy = "run `kedge site vms` at the other site; define the plan there, or upgrade that site",
-		.resolved = "no longer lacks reports from the other site",
-	},
-	[ALERT_SITE_LAGGING] = {
-		.code = "site-lagging", .severity = ALERT_WARNING,
-		.cause = "A standby lags by more than the `rpo` of its recovery plan, or its lag is unknown. Both sites raise it.",
-		.remedy = "run `kedge site vms` at both sites; check their links to the target, and that both plans have an `rpo`",
-		.resolved = "is within the RPO of its recovery plan again",
 	},
 	[ALERT_RESTORE_UNFINISHED] = {
 		.code = "restore-unfinished", .severity = ALERT_WARNING,

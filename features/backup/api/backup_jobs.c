@@ -7,7 +7,7 @@
 #include "agent/api/requests/freeze_params.h"
 #include "agent/api/requests/scope.h"
 #include "features/backup/api/feature.h"
-#include "features/backup/backup.h"
+#include "features/backup/internal.h"
 #include "base/derive.h"
 #include "store/vms/deleted.h"
 
@@ -278,7 +278,7 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 	char id[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	int rc;
 
-	CHECK(store_job_is_backup(kind)); /* only such jobs are assigned and run by this feature */
+	CHECK(backup_job_kind(kind)); /* only such jobs have a struct backup_job as their spec */
 	jobs_derive_id(params, id);
 	result_encode(&job_id_result, &(struct job_reference){id}, &c->result);
 	if (store_job(api->store, id, &repeated))
@@ -538,7 +538,7 @@ static int plan_clone(struct api *api, const struct msgpack_object *params, stru
 
 int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return backup_create_job(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_CLONE, plan_clone, c, e);
 }
 
 int backup_plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)

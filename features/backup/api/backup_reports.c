@@ -5,7 +5,6 @@
 
 #include "agent/api/apply/apply.h"
 #include "agent/api/kinds.h"
-#include "features/second_site/api/sites.h"
 #include "features/backup/internal.h"
 #include "store/backups/backup_watch.h"
 #include "store/backups/verified.h"

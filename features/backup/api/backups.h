@@ -14,7 +14,7 @@ struct backup_job;
 struct trouble_list;
 
 extern const struct result point_job_result, backup_list_result, backup_key_result, backup_applied_result,
-	backup_release_result, backup_adopt_result;
+	backup_release_result;
 
 /* ---- backup_jobs.c, backup_rollback.c, dry_run.c: the methods that create backup jobs, and their dry runs ---- */
 
@@ -145,14 +145,6 @@ void method_site_rebuild_plan(struct api *api, struct request *r);
 /* Handles site.rebuild: creates the job that rebuilds a site, or one stack, from backups. */
 int method_site_rebuild(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
-/* ---- features/snapshots/api/snapshots.c: the built-in snapshot storage ---- */
-
-/* Adds the alerts about built-in snapshots that lack copies, could not be verified, or have outlived their VM. */
-void snapshots_find_alerts(struct trouble_list *l);
-/* Returns the name of a VM that keeps @node from leaving the cluster, or NULL. Such a VM has snapshots on @node, and
- * too few copies of them on the remaining nodes, the node set @others. */
-const char *snapshots_need_node(struct api *api, node_id_t node, uint64_t others);
-
 /* ---- backup_reports.c: internal methods with which nodes commit the results of their backup work ---- */
 
 /* Handles backup.report: commits the encoded `commands` of a node as one log entry. */
@@ -190,13 +182,6 @@ int method_backup_release(struct api *api, const struct msgpack_object *params, 
 int backup_read_source(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e);
 /* Returns whether repository @row matches @wanted, which backup_read_source() has filled in. */
 bool backup_source_matches(struct api *api, const struct backup_source *wanted, const struct store_repository *row);
-
-/* ---- features/snapshots/api/snapshot_adopt.c ---- */
-
-extern const struct param params_backup_adopt[];
-
-/* Handles backup.adopt: returns a VM's built-in snapshots to an older copy, when the current copies are lost. */
-int method_backup_adopt(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* ---- volume_unlock.c ---- */
 

@@ -1,34 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Registers backups and recovery sites with kedged. */
+ * Registers backups with kedged. */
 #include "features/backup/api/feature.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/api/objects/jobs.h"
 #include "agent/api/requests/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/ownership.h"
-#include "agent/api/objects/jobs.h"
-#include "features/second_site/api/sites.h"
 #include "features/backup/backup.h"
 #include "features/backup/browse/results.h"
 #include "features/backup/results.h"
 #include "features/metrics/api/feature.h"
 #include "features/metrics/runs.h"
 #include "features/planning/planning.h"
-#include "volume/engine/engine.h"
 
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
-static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_policy_ops, &recovery_plan_ops, NULL};
+static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_policy_ops, NULL};
 
 /* clang-format off */
 #define BACKUP_JOB_METHOD(name, verb, how, id, ...) \
 	{"backup." #name, METHOD_CHANGE, verb, "vm", __VA_ARGS__, .is_strict = true, .scope = SCOPE_##how, \
 	 .change = method_backup_##name, .result = &id##_result}
-#define SITE_JOB_METHOD(name, params, text) \
-	{"site." #name, METHOD_CHANGE, VERB_ADMINISTER, "recovery-plan", params, .is_strict = true, \
-	 .change = method_site_##name, .result = &job_id_result, .summary = (text)}
 static const struct method methods[] = {
 	BACKUP_JOB_METHOD(run, VERB_OPERATE, FILTERED, job_id, params_backup_run, .after = "audit.copy",
 			  .summary = "Back up a VM, or take a snapshot"),
@@ -58,9 +51,6 @@ static const struct method methods[] = {
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,
 	 .change = method_backup_release, .result = &backup_release_result,
 	 .summary = "Release the points that an unusual backup holds"},
-	{"backup.adopt", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_adopt, .is_strict = true,
-	 .change = method_backup_adopt, .result = &backup_adopt_result,
-	 .summary = "Return a VM's snapshots to an older copy"},
 	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,
 	 .list = method_backup_list, .result = &backup_list_result, .scope = SCOPE_FILTERED,
 	 .summary = "List the backups"},
@@ -88,33 +78,14 @@ static const struct method methods[] = {
 	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{"backup.apply", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_apply,
 	 .applied = method_backup_applied, .result = &backup_applied_result},
-	{"site.vms", METHOD_READ, VERB_READ, "recovery-plan", .is_strict = true, .read = method_site_vms,
-	 .result = &site_members_result, .after = "vm.resize", .summary = "List the standby VMs"},
-	SITE_JOB_METHOD(handover, params_site_handover, "Hand a recovery plan's VMs to the other site"),
-	SITE_JOB_METHOD(failover, params_site_failover, "Start a recovery plan's VMs at this site"),
-	SITE_JOB_METHOD(test, params_site_test, "Test a recovery plan in isolation"),
-	SITE_JOB_METHOD(end_test, params_site_plan, "End the test of a recovery plan"),
-	SITE_JOB_METHOD(sync, params_site_sync, "Update the standbys of a recovery plan"),
 	{"site.rebuild_plan", METHOD_LOCAL, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_site_rebuild_plan,
 	 .is_strict = true, .catches_up = true, .local = method_site_rebuild_plan, .result = &rebuild_plan_result,
-	 .summary = "List what a rebuild from backups would do"},
+	 .after = "vm.resize", .summary = "List what a rebuild from backups would do"},
 	{"site.rebuild", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_site_rebuild, .is_strict = true,
 	 .change = method_site_rebuild, .result = &job_id_result, .summary = "Rebuild the site from backups"},
-	{"site.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_site_define,
-	 .applied = method_backup_applied, .result = &backup_applied_result},
 	{0},
 };
 /* clang-format on */
-
-/* Returns the number in the volume engine's option that begins with @prefix, or @fallback if the option is not set.
- * Built-in snapshots are scrubbed with the same settings as volumes. */
-static uint64_t engine_option(const struct api *api, const char *prefix, uint64_t fallback)
-{
-	for (size_t i = 0; i < api->config->n_engine_options; i++)
-		if (strncmp(api->config->engine_options[i], prefix, strlen(prefix)) == 0)
-			return strtoull(api->config->engine_options[i] + strlen(prefix), NULL, 10);
-	return fallback;
-}
 
 /* Records the @run of a scheduled backup with the metrics feature, after filling in its project and node. */
 static void note_run(struct api *api, const struct repository_key *key, struct run *run)
@@ -138,30 +109,22 @@ static void read_alert(struct api *api, const char *code, char *ret, size_t size
 static void open_feature(struct api *api)
 {
 	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
-	const struct backups_config config = {
-		.loop = api->loop,
-		.dir = api->config->dir,
-		.cluster = api->config->cluster,
-		.self = api->self,
-		.settings = &api->config->jobs,
-		.listen = api->config->listen,
-		.ca_cert = api->config->ca,
-		.cert = api->config->cert,
-		.key = api->config->key,
-		.replace_after = api->config->replace_after,
-		.scrub_every = engine_option(api, "--scrub-every=", ENGINE_SCRUB_DAYS) * 86400 * USEC_PER_SEC,
-		.scrub_bytes_per_sec = engine_option(api, "--scrub-rate=", ENGINE_SCRUB_RATE >> 20) << 20,
-		.net = api->net,
-		.store = api->store,
-		.node = api->node,
-		.core = api->core,
-		.jobs = api->jobs,
-		.answer = ctl_answer,
-		.caller = api_caller(api),
-		.drill_caller = ctl_caller_as(api->ctl, &drill),
-		.note_run = note_run,
-		.read_alert = read_alert,
-		.api = api};
+	const struct backups_config config = {.loop = api->loop,
+					      .dir = api->config->dir,
+					      .cluster = api->config->cluster,
+					      .self = api->self,
+					      .settings = &api->config->jobs,
+					      .net = api->net,
+					      .store = api->store,
+					      .node = api->node,
+					      .core = api->core,
+					      .jobs = api->jobs,
+					      .answer = ctl_answer,
+					      .caller = api_caller(api),
+					      .drill_caller = ctl_caller_as(api->ctl, &drill),
+					      .note_run = note_run,
+					      .read_alert = read_alert,
+					      .api = api};
 
 	backup_state(api)->backups = backups_open(&config);
 	planning_watch_targets(metrics_state(api)->metrics, target_usage_list);
@@ -184,17 +147,6 @@ static bool prepare(struct api *api)
 	return false;
 }
 
-/* Passes the connection to the built-in snapshot storage if the client asks for that protocol. Returns true if it
- * did. */
-static bool on_client(struct api *api, const struct feature_client *client)
-{
-	int fd = client->protocol == CLIENT_SNAPSHOT ? fcntl(client->fd, F_DUPFD_CLOEXEC, 0) : -1;
-
-	if (fd >= 0)
-		backups_accept(backup_state(api)->backups, fd, client->hello.p, client->hello.n);
-	return fd >= 0;
-}
-
 /* Adds the alerts about guests that may still be frozen, from the reports of all reachable nodes. */
 static void find_unthawed(struct trouble_list *l)
 {
@@ -210,8 +162,6 @@ static void find_unthawed(struct trouble_list *l)
 static void find_alerts(struct trouble_list *l)
 {
 	backups_find_alerts(l);
-	sites_find_alerts(l);
-	snapshots_find_alerts(l);
 	find_unthawed(l);
 }
 
@@ -223,11 +173,10 @@ const struct feature backup_feature[] = {{
 	.find_alerts = find_alerts,
 	.metrics = backup_metrics,
 	.collect = backup_collect,
+	.jobs = backup_jobs,
 	.standby_checks = backup_checks,
 	.open = open_feature,
 	.close = close_feature,
 	.free = free_feature,
 	.prepare = prepare,
-	.on.client = on_client,
-	.nodes.needed_by = snapshots_need_node,
 }};

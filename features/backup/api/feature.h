@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Declares the state and the tables with which backups and recovery sites register with kedged. Everything is
- * [loop]. */
+ * Declares the state and the tables with which backups register with kedged. Everything is [loop]. */
 #ifndef KEDGE_FEATURES_BACKUP_API_FEATURE_H
 #define KEDGE_FEATURES_BACKUP_API_FEATURE_H
 
@@ -18,8 +17,6 @@ struct backup_feature_state {
 
 /* The indexes of the alert types in backup_alerts[]. */
 enum {
-	ALERT_SNAPSHOTS_DEGRADED,
-	ALERT_SNAPSHOTS_ORPHANED,
 	ALERT_BACKUP_UNCOVERED,
 	ALERT_BACKUP_OVERDUE,
 	ALERT_BACKUP_DAMAGED,
@@ -34,22 +31,19 @@ enum {
 	ALERT_BACKUP_RETENTION_SHORTENED,
 	ALERT_BACKUP_THAW_FAILING,
 	ALERT_BACKUP_KEY_NOT_EXPORTED,
-	ALERT_SITE_CONFLICT,
-	ALERT_SITE_NOT_READY,
-	ALERT_SITE_UNCONFIRMED,
-	ALERT_SITE_LAGGING,
 	ALERT_RESTORE_UNFINISHED,
 	ALERT_RESTORE_STALLED,
 	ALERT_RESTORE_DAMAGED
 };
 
 extern const struct feature backup_feature[];
-extern const struct kind_ops backup_target_ops, backup_policy_ops, recovery_plan_ops;
+extern const struct kind_ops backup_target_ops, backup_policy_ops;
 extern const struct alert_type backup_alerts[];
+extern const struct job_kind *const backup_jobs[];
 extern const struct standby_check backup_checks[];
 extern const struct metric backup_metrics[];
 
-/* Appends the metrics of backups, backup targets, instant restores and recovery sites to @out. */
+/* Appends the metrics of backups, backup targets and instant restores to @out. */
 void backup_collect(struct api *api, struct buf *out);
 
 /* ---- restoring.c: instant restores ---- */

@@ -155,7 +155,7 @@ static void add_saved_secrets(struct search *s, const char *target, struct neede
 {
 	struct needed saved = {.store = s->api->store, .node = s->api->node};
 
-	(void)partial_find(s->plan, target, &saved);
+	(void)partial_find(backup_state(s->api)->backups, target, &saved);
 	for (size_t i = 0; i < saved.n; i++)
 		if (strcmp(saved.keys[i].kind, "secret") == 0)
 			needed_add_alone(ret, "secret", saved.keys[i].name);

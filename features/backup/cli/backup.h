@@ -74,8 +74,6 @@ int command_backup_files(const struct args *args, struct err *e);
 int command_backup_fetch(const struct args *args, struct err *e);
 /* Runs `kedge site rebuild`, which recreates a lost cluster from its backups. */
 int command_site_rebuild(const struct args *args, struct err *e);
-/* Runs `kedge snapshot adopt`, which returns a VM's built-in snapshots to an older copy. */
-int command_snapshot_adopt(const struct args *args, struct err *e);
 /* Runs `kedge backup release`, which lets old backups expire again after an unusual backup has put them on hold. */
 int command_backup_release(const struct args *args, struct err *e);
 /* Runs `kedge backup rm`, which deletes all backups of a deleted VM from one target. */

@@ -2,12 +2,10 @@
  * Registers the field tables of this feature. */
 #include "features/backup/kinds/backup_policy.h"
 #include "features/backup/kinds/backup_target.h"
-#include "features/second_site/kinds/recovery_plan.h"
 #include "proto/resource/kinds.h"
 
 const struct kind_row backup_kinds[] = {
 	{&backup_target_kind, "notification"},
 	{&backup_policy_kind, NULL},
-	{&recovery_plan_kind, NULL},
 	{0},
 };

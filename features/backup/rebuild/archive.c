@@ -8,7 +8,7 @@
 #include "features/backup/rebuild/archive.h"
 
 #include "base/date.h"
-#include "features/snapshots/builtin.h"
+#include "features/backup/internal.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -291,7 +291,7 @@ static bool is_usable(const struct archive *a, const struct archive_repository *
 {
 	const char *at = a->rebuild->request.name;
 
-	if (builtin_is_temporary(point) || catalog_is_safety_snapshot(point))
+	if (catalog_is_temporary(point) || catalog_is_safety_snapshot(point))
 		return false;
 	if (subject_kind(repository->source.key.uuid) == SUBJECT_IMAGE)
 		return true;

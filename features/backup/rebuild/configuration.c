@@ -3,7 +3,6 @@
  *
  * Objects are saved in their stored form, so a new kind or field needs no change here. */
 #include "features/backup/rebuild/rebuild.h"
-#include "features/second_site/selection.h"
 #include "store/vms/rename.h"
 #include "store/backups/site_notes.h"
 #include "store/volumes/rewinds.h"
@@ -160,16 +159,13 @@ static void pack_vms(const struct backups *b, struct pack *p)
 {
 	size_t n;
 	const struct store_vm *vms = node_vms(b->config.node, &n);
-	struct site_plans plans = {0};
+	bool *is_replicated = xcalloc(n + 1, sizeof *is_replicated);
 
-	(void)site_plans_refresh(&plans, b->config.store);
+	b->site_ops->find_vms(b->config.store, vms, n, is_replicated);
 	for (size_t i = 0; i < n; i++)
 		if (!vms[i].is_export && !vms[i].deleting && !store_is_drill(b->config.store, "vm", vms[i].spec.name))
-			pack_vm(b, &vms[i],
-				site_plan_of(&plans, vms[i].spec.name) ||
-					selection_matches(b->config.store, &plans, vms[i].spec.name),
-				p);
-	site_plans_free(&plans);
+			pack_vm(b, &vms[i], is_replicated[i], p);
+	free(is_replicated);
 }
 
 /* Packs the volumes that are backed up on their own, rather than as disks of a VM. */

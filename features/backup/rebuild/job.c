@@ -57,17 +57,16 @@ static int await_encryption_cb(struct task *t, void *arg)
 
 	if (store_resource_names(config->store, "encryption-policy", "", policy, 1) == 0 ||
 	    store_encryption_is_active(config->store)) {
-		t->waiting[0] = '\0';
+		t->control.waiting[0] = '\0';
 		return 0;
 	}
 	if (now >= w->next_explanation) {
 		w->next_explanation = now + EXPLAIN_EVERY;
 		config->read_alert(config->api, "encryption-pending", w->cause, sizeof w->cause);
-		(void)snprintf(t->waiting, sizeof t->waiting,
+		(void)snprintf(t->control.waiting, sizeof t->control.waiting,
 			       "waiting for encryption: %s; if a key provider is lost, use `kedge edit "
 			       "encryption-policy default`",
 			       w->cause);
-		t->has_waited = true;
 	}
 	if (!t->control.cancel && now < w->deadline)
 		return CALL_AGAIN;

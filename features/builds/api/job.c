@@ -202,6 +202,6 @@ static int run(struct job_attempt *a, struct err *e)
 	return rc < 0 && !spec.url[0] ? -EINVAL : rc; /* another attempt would lack the uploaded file */
 }
 
-static const struct job_kind catalog = {JOB_CATALOG, run}, pull = {JOB_PULL, run}, import = {JOB_IMPORT, run},
-			     convert = {JOB_CONVERT, run};
+static const struct job_kind catalog = {.name = JOB_CATALOG, .run = run}, pull = {.name = JOB_PULL, .run = run},
+			     import = {.name = JOB_IMPORT, .run = run}, convert = {.name = JOB_CONVERT, .run = run};
 const struct job_kind *const builds_jobs[] = {&catalog, &pull, &import, &convert, NULL};

@@ -130,4 +130,4 @@ static int run_stop(struct job_attempt *a, struct err *e)
 	return stack_job_run(a, stack_job_stop_vms, e);
 }
 
-const struct job_kind stack_stop_job = {STACK_JOB_STOP, run_stop};
+const struct job_kind stack_stop_job = {.name = STACK_JOB_STOP, .run = run_stop, .only_sends_requests = true};

@@ -262,4 +262,4 @@ static int run_removal(struct job_attempt *a, struct err *e)
 	return stack_job_run(a, remove_the_rest, e);
 }
 
-const struct job_kind stack_remove_job = {STACK_JOB_REMOVE, run_removal};
+const struct job_kind stack_remove_job = {.name = STACK_JOB_REMOVE, .run = run_removal, .only_sends_requests = true};

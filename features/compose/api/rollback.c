@@ -310,4 +310,5 @@ static int run_rollback(struct job_attempt *a, struct err *e)
 	return stack_job_run(a, roll_back, e);
 }
 
-const struct job_kind stack_rollback_job = {STACK_JOB_ROLLBACK, run_rollback};
+const struct job_kind stack_rollback_job = {
+	.name = STACK_JOB_ROLLBACK, .run = run_rollback, .only_sends_requests = true};

@@ -160,4 +160,4 @@ static int run(struct job_attempt *a, struct err *e)
 	return rc;
 }
 
-const struct job_kind convert_job = {CONVERT_JOB, run};
+const struct job_kind convert_job = {.name = CONVERT_JOB, .run = run};

@@ -191,4 +191,4 @@ static int run(struct job_attempt *a, struct err *e)
 	return rc < 0 && a->job.attempt >= ATTEMPTS ? -EINVAL : rc;
 }
 
-const struct job_kind scan_job_kind = {SCAN_KIND, run};
+const struct job_kind scan_job_kind = {.name = SCAN_KIND, .run = run};

@@ -73,11 +73,11 @@ static bool find_alert(struct trouble_list *l, const struct recovery_plan_spec *
 	site_view_of(l->api->store, l->api->node, plan, member, &v);
 	site_find_health(backup_state(l->api)->backups, plan, &v, obstacle, &health);
 	if (v.state == SITE_IS_IN_CONFLICT)
-		(void)trouble_add(l, &backup_alerts[ALERT_SITE_CONFLICT], v.row.vm,
+		(void)trouble_add(l, &site_alerts[ALERT_SITE_CONFLICT], v.row.vm,
 				  "%s %s of recovery plan %s is active here, but the other site has taken it over",
 				  v.kind, v.name, plan->name);
 	else if (health.is_alert)
-		(void)trouble_add(l, &backup_alerts[ALERT_SITE_NOT_READY], v.row.vm, "%s %s of recovery plan %s: %s",
+		(void)trouble_add(l, &site_alerts[ALERT_SITE_NOT_READY], v.row.vm, "%s %s of recovery plan %s: %s",
 				  v.kind, v.name, plan->name, health.problem);
 	site_lag_find_alert(l, plan, &v);
 	return health.is_unconfirmed;
@@ -93,7 +93,7 @@ static void gap_cb(void *ctx, const char *vm, const char *problem)
 {
 	const struct gaps *gaps = ctx;
 
-	(void)trouble_add(gaps->list, &backup_alerts[ALERT_SITE_NOT_READY], vm, "vm %s is not in recovery plan %s: %s",
+	(void)trouble_add(gaps->list, &site_alerts[ALERT_SITE_NOT_READY], vm, "vm %s is not in recovery plan %s: %s",
 			  vm, gaps->plan, problem);
 }
 
@@ -113,7 +113,7 @@ void sites_find_alerts(struct trouble_list *l)
 		selection_find_gaps(&backup_state(l->api)->backups->config, &plans, &plans.v[i], gap_cb,
 				    &(struct gaps){l, plans.v[i].name});
 		if (is_unconfirmed)
-			(void)trouble_add(l, &backup_alerts[ALERT_SITE_UNCONFIRMED], plans.v[i].name,
+			(void)trouble_add(l, &site_alerts[ALERT_SITE_UNCONFIRMED], plans.v[i].name,
 					  "recovery plan %s: the other site has never reported its standbys",
 					  plans.v[i].name);
 	}

@@ -3,9 +3,15 @@
 #ifndef KEDGE_API_SITES_H
 #define KEDGE_API_SITES_H
 
+#include "agent/api/feature.h"
 #include "agent/api/requests/methods.h"
 
-struct trouble_list;
+/* The indexes of the alert types in site_alerts[]. */
+enum { ALERT_SITE_CONFLICT, ALERT_SITE_NOT_READY, ALERT_SITE_UNCONFIRMED, ALERT_SITE_LAGGING };
+
+extern const struct alert_type site_alerts[];
+extern const struct metric site_metrics[];
+extern const struct kind_ops recovery_plan_ops;
 
 extern const struct param params_site_plan[], params_site_failover[], params_site_sync[], params_site_test[],
 	params_site_handover[];
@@ -28,5 +34,7 @@ int method_site_define(struct api *api, const struct msgpack_object *params, str
 
 /* Adds the alerts of all recovery plans and their members to @l. */
 void sites_find_alerts(struct trouble_list *l);
+/* Appends the metrics of all standbys and plans to @out. */
+void sites_collect(struct api *api, struct buf *out);
 
 #endif

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The API method backup.adopt, which replaces a VM's lost snapshots with an older copy that another node has kept. */
-#include "features/backup/api/backups.h"
+#include "features/snapshots/api/snapshots.h"
 
 #include "agent/api/objects/effects.h"
-#include "features/backup/api/feature.h"
-#include "features/backup/backup.h"
+#include "features/snapshots/builtin.h"
 #include "store/backups/former_copies.h"
 
 #include <stdlib.h>

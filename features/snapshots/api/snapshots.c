@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Raises the alerts of the built-in snapshot storage, and checks whether snapshots still depend on a node that is to be
  * removed. */
-#include "features/backup/api/backups.h"
+#include "features/snapshots/api/snapshots.h"
 #include "agent/api/alerts/troubles.h"
-#include "features/backup/api/feature.h"
 #include "features/backup/api/ownership.h"
-#include "features/backup/backup.h"
+#include "features/snapshots/builtin.h"
 #include "store/vms/deleted.h"
 
 #include <stdio.h>
@@ -41,7 +40,7 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 	builtin_holders(backup_state(l->api)->backups, row->key.uuid, &holders);
 	if (holders.n_available >= holders.wanted)
 		return;
-	alert = trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm,
+	alert = trouble_add(l, &snapshots_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm,
 			    "vm %s: %zu of %zu copies of its snapshots are available%s%s", row->vm, holders.n_available,
 			    holders.wanted, row->failures ? ": " : "", row->failures ? row->error : "");
 	if (holders.n_available == 0)
@@ -90,7 +89,7 @@ void snapshots_find_alerts(struct trouble_list *l)
 		vm = node_find_vm(l->api->node, row->vm);
 		if ((vm && strcmp(vm->spec.uuid, row->key.uuid) == 0) || awaits_erasure(l->api, row))
 			continue;
-		(void)trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
+		(void)trouble_add(l, &snapshots_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
 				  "vm %s was deleted, but its snapshots still take %llu MiB per copy", row->vm,
 				  (unsigned long long)(row->stored_bytes >> 20));
 		backup_set_alert_owner(l, first, &row->key);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The command `kedge snapshot adopt`, which replaces a VM's lost snapshots with an older copy. */
+#include "cli/feature.h"
 #include "features/backup/cli/backup.h"
 
 #include <stdio.h>
 #include <string.h>
 
-int command_snapshot_adopt(const struct args *args, struct err *e)
+static int command_snapshot_adopt(const struct args *args, struct err *e)
 {
 	const char *word = args->words[0];
 	char node[NAME_BYTES_MAX], when[NAME_BYTES_MAX];
@@ -24,3 +25,15 @@ int command_snapshot_adopt(const struct args *args, struct err *e)
 	rpc_free(&answer);
 	return rc;
 }
+
+static const struct command own_commands[] = {
+	{"snapshot adopt", "VM|REPOSITORY --accept-data-loss [--dry-run]", "use an older copy of a VM's snapshots",
+	 "A node that was down keeps its copy until it has a new one. If the current copies are lost or\n"
+	 "damaged before that, this returns to the older one. The snapshots that it lacks are lost.",
+	 "--accept-data-loss --dry-run", 1 | PREVIEWS, command_snapshot_adopt},
+	{0},
+};
+
+static const struct cli_group groups[] = {{own_commands, .before = "job ls"}, {0}};
+
+const struct cli_feature snapshots_cli[] = {{.groups = groups}};

@@ -164,4 +164,4 @@ static int run(struct job_attempt *a, struct err *e)
 	return rc;
 }
 
-const struct job_kind capture_job = {CAPTURE_JOB, run};
+const struct job_kind capture_job = {.name = CAPTURE_JOB, .run = run};

@@ -88,9 +88,9 @@ static void a_job_takes_an_avoided_node_last(void **)
 	const struct store_job job = {.state = JOB_PENDING};
 	struct command_job_update update;
 
-	assert_true(job_decide(&job, 1, nodes, 0, &update) && update.node == 2);
+	assert_true(job_decide(&job, 1, nodes, 0, nullptr, &update) && update.node == 2);
 	nodes[2].is_available = false;
-	assert_true(job_decide(&job, 1, nodes, 0, &update) && update.node == 1);
+	assert_true(job_decide(&job, 1, nodes, 0, nullptr, &update) && update.node == 1);
 }
 
 int main(void)

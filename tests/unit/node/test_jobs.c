@@ -50,7 +50,7 @@ static bool decide(void)
 	struct command_job_update c;
 	struct store_job *jobs;
 	size_t n = store_jobs(store, &jobs);
-	bool decided = job_decide(jobs, n, nodes, wall, &c);
+	bool decided = job_decide(jobs, n, nodes, wall, nullptr, &c);
 
 	free(jobs);
 	if (decided)

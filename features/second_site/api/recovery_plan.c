@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for recovery plans. */
 #include "agent/api/kinds.h"
-#include "features/backup/api/feature.h"
-#include "features/backup/backup.h"
+#include "features/second_site/api/sites.h"
 #include "features/second_site/kinds/recovery_plan.h"
+#include "features/second_site/site.h"
 
 #include <string.h>
 

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Starts queries: tasks that answer a request, and have a deadline. */
+#include "features/backup/internal.h"
+
+#define QUERY_TIME_MAX     (120 * USEC_PER_SEC)
+#define DRY_RUN_TIME_MAX   (20 * USEC_PER_SEC) /* for a rollback's dry run; less than the client's timeout */
+#define PRECHECK_TIME_MAX  (10 * USEC_PER_SEC) /* for the check before a rollback; the job checks again */
+#define QUERIES_MAX        16
+#define VIEWER_QUERIES_MAX 12 /* lower, to leave slots for the listings that restores need */
+
+static size_t count_queries(const struct backups *b, task_run run)
+{
+	size_t n = 0;
+
+	for (const struct task *t = b->tasks; t; t = t->next)
+		n += t->run == run;
+	return n;
+}
+
+static void start_query(struct backups *b, struct request *r, const struct backup_query *query,
+			const struct backup_job *spec, void (*run)(struct task *t))
+{
+	struct task *t;
+
+	if (b->is_closing || count_queries(b, run) >= (query->is_viewer ? VIEWER_QUERIES_MAX : QUERIES_MAX)) {
+		if (r)
+			b->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent listings of backups: try again",
+					 NULL);
+		return;
+	}
+	t = xcalloc(1, sizeof *t);
+	t->run = run;
+	t->request = r;
+	t->query = *query;
+	t->spec = *spec;
+	t->deadline = clock_boottime() + (query->time_max ? query->time_max : QUERY_TIME_MAX);
+	task_start(b, t);
+}
+
+void backups_start_query(struct backups *b, struct request *r, const struct backup_query *query,
+			 void (*run)(struct task *t))
+{
+	start_query(b, r, query, &(struct backup_job){0}, run);
+}
+
+void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
+			    bool is_dry_run)
+{
+	const struct backup_query query = {.index = index,
+					   .time_max = is_dry_run ? DRY_RUN_TIME_MAX : PRECHECK_TIME_MAX};
+
+	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_precheck);
+}
+
+void backups_dry_run_deletion(struct backups *b, struct request *r, const struct backup_job *job)
+{
+	start_query(b, r, &(struct backup_query){0}, job, repository_dry_run);
+}
+
+void backups_query(struct backups *b, struct request *r, const struct backup_query *query)
+{
+	backups_start_query(b, r, query, points_run);
+}
