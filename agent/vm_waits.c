@@ -3,6 +3,7 @@
  *
  * The arguments of a process never change, so a comparison is repeated only when one of its other inputs has. */
 #include "agent/agent.h"
+#include "store/volumes/volume_tuning.h"
 
 #include "base/codec.h"
 
@@ -49,6 +50,16 @@ static struct inputs inputs_of(const struct agent *agent, const struct store_vm 
 		.problems = add_text(add_text(add_text(add_text(FNV64_START, p->nics), p->disks), p->qos), p->usb)};
 }
 
+static void compare_serials(const struct agent *agent, const struct store_vm *vm, const struct buf *args,
+			    struct peer_wait *ret)
+{
+	struct disk_name names[VM_DISKS_MAX];
+	size_t n;
+	const struct store_volume *disks = node_disks(agent->node, vm, &n);
+
+	restart_explain_serials(args, names, store_guest_serials(agent->store, disks, n, names), ret->text);
+}
+
 /* Fills in @ret. Returns false if the comparison must be repeated anyway: reading the platform also checks the files of
  * the CD drives, and the stamp of an older release's guest is a file. */
 static bool compare(const struct agent *agent, const struct store_vm *vm, const struct buf *args,
@@ -71,6 +82,7 @@ static bool compare(const struct agent *agent, const struct store_vm *vm, const 
 	restart_add(ret->text, ret->qos_failure);
 	restart_add(ret->text, p->usb);
 	restart_explain_platform(args, &platform, ret);
+	compare_serials(agent, vm, args, ret);
 	if (in->uses_kvm)
 		restart_explain_emulation(args, ret->text);
 	restart_explain_container(args, &spec.container, ret->text);

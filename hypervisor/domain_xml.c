@@ -100,7 +100,7 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 		add_timers(clock, vm->platform.devices == HYPERVISOR_LEGACY);
 	platform_add_features(domain, features, clock, &vm->platform);
 	(void)child(domain, "on_poweroff", "destroy");
-	(void)child(domain, "on_reboot", "restart");
+	(void)child(domain, "on_reboot", vm->platform.boots_once ? "destroy" : "restart");
 	/* Preserved so that kedged can determine the cause; a release that we may roll back to would leave it paused.
 	 */
 	(void)child(domain, "on_crash", vm->has_fixed_layout ? "preserve" : "destroy");

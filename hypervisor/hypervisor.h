@@ -17,13 +17,14 @@
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
 #define HYPERVISOR_VERSION        25
-#define HYPERVISOR_STAMP_BYTES    248
+#define HYPERVISOR_STAMP_BYTES    304
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* of hardware versions 1 to 3 */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
 #define HYPERVISOR_FIRMWARE_PROGRAM "kedge-firmware"
 #define HYPERVISOR_REHEARSAL        "_rehearsal-" /* begins the name of a scratch VM */
 #define HYPERVISOR_BOOT_DEVICES     3
+#define HYPERVISOR_SMBIOS_BYTES     840 /* six strings of 64 doubled commas, with their keys */
 
 struct hypervisor;
 
@@ -119,8 +120,9 @@ struct hypervisor_platform {
 	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng, finds_loader;
 	uint32_t sockets; /* 0: one */
 	uint32_t volume_slots;
-	char bios_uuid[40]; /* "": the domain's */
-	char bios_serial[65];
+	char bios_uuid[40];                   /* "": the domain's */
+	char smbios[HYPERVISOR_SMBIOS_BYTES]; /* the rest of QEMU's option: ",serial=A,product=B" */
+	bool boots_once;                      /* from its first CD-ROM drive: QEMU exits when the guest reboots */
 	bool is_version_3; /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
 	bool is_version_4; /* or later: a generation ID, the usual timers, a discard granularity */
 	bool hides_nesting;

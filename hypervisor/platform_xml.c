@@ -156,11 +156,9 @@ void platform_add_smbios(xmlNodePtr domain, const struct hypervisor_platform *pl
 	struct buf value = {0};
 
 	buf_printf(&value, "type=1%s%s%s", platform->bios_uuid[0] ? ",uuid=" : "", platform->bios_uuid,
-		   platform->bios_serial[0] ? ",serial=" : "");
-	for (const char *c = platform->bios_serial; *c; c++)
-		buf_printf(&value, *c == ',' ? ",%c" : "%c", *c); /* a single comma would begin another option */
+		   platform->smbios);
 	buf_append(&value, "", 1);
-	if (platform->bios_uuid[0] || platform->bios_serial[0])
+	if (platform->bios_uuid[0] || platform->smbios[0])
 		platform_add_option(domain, "-smbios", (const char *)value.data);
 	buf_free(&value);
 }

@@ -12,6 +12,7 @@ kedge_library(store SOURCES
   history/guest_state.c history/interruption_notes.c history/interruptions.c history/silences.c
   objects/apply_project.c objects/apply_resource.c objects/job.c objects/owners.c objects/project.c objects/resource.c
   objects/resource_builtin.c
+  vms/boot_once.c
   vms/apply_deleted.c vms/apply_spec.c vms/apply_vm.c vms/condition.c vms/deleted.c vms/devices.c vms/disk_names.c
   vms/drill.c vms/failures.c vms/hotplug.c vms/migration.c vms/patching.c vms/platform.c vms/protect.c vms/rename.c vms/shutdown.c
   volumes/absent.c volumes/apply_disk.c volumes/apply_export.c volumes/apply_image.c volumes/apply_kept.c

@@ -4,6 +4,7 @@
 #include "store/internal.h"
 #include "base/shorten.h"
 #include "store/volumes/absent.h"
+#include "store/vms/boot_once.h"
 #include "store/vms/attachments.h"
 #include "store/backups/backup_watch.h"
 #include "store/backups/verified.h"
@@ -81,6 +82,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_want)           \
 	X(vm_restart)        \
 	X(vm_shutdown)       \
+	X(vm_boot)           \
 	X(vm_failed)         \
 	X(vm_runs)           \
 	X(vm_observed)       \

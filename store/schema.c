@@ -150,6 +150,8 @@ const char store_schema[] =
 	/* store/vms/shutdown.h (level 15). */
 	"CREATE TABLE IF NOT EXISTS shutdowns(vm TEXT PRIMARY KEY, timeout INTEGER NOT NULL, forced INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
+	/* store/vms/boot_once.h (level 23). */
+	"CREATE TABLE IF NOT EXISTS boots(vm TEXT PRIMARY KEY, image TEXT NOT NULL, begun INTEGER NOT NULL);"
 	/* store/vms/failures.h (level 20). */
 	"CREATE TABLE IF NOT EXISTS failures(vm TEXT PRIMARY KEY, once INTEGER NOT NULL, repeatedly INTEGER NOT NULL,"
 	" longest_run INTEGER NOT NULL, cause TEXT NOT NULL) WITHOUT ROWID;"
@@ -343,5 +345,6 @@ const char *const store_hashed_22[] = {
 
 const char *const store_hashed_23[] = {
 	"SELECT node FROM removals ORDER BY 1",
+	"SELECT vm, image, begun FROM boots ORDER BY 1",
 	NULL,
 };

@@ -9,6 +9,7 @@ kedge_library(api SOURCES
   apply/apply_image.c apply/apply_leftovers.c apply/apply_networks.c apply/apply_place.c apply/apply_platform.c apply/apply_pool.c
   apply/apply_primary.c apply/apply_project.c apply/apply_read.c apply/apply_request.c apply/apply_result.c apply/apply_spec.c
   apply/apply_taken.c apply/apply_trial.c apply/apply_volume.c apply/apply_wanted.c apply/apply_warnings.c apply/changed_fields.c
+  apply/apply_serial.c vms/rescue.c
   apply/apply_successor.c apply/changed_values.c
   apply/declared_volumes.c apply/nic_addresses.c apply/nic_index.c apply/replaced_nics.c apply/spec.c apply/static_address.c
   cluster/certs.c cluster/certs_view.c cluster/departure.c cluster/drain.c cluster/join.c cluster/methods_force.c cluster/methods_join.c

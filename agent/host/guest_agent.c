@@ -5,6 +5,7 @@
 #include "proto/proto.h"
 #include "proto/result.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,7 +24,9 @@ struct question {
 	uint64_t ticket;
 	char vm[NAME_BYTES_MAX];
 	usec_t asked;
-	char *deferred; /* a client's command that waits for a thaw, because a frozen agent would refuse it */
+	char *deferred;    /* a client's command that waits for a thaw, because a frozen agent would refuse it */
+	struct buf result; /* of an order; otherwise empty */
+	char remedy[REASON_BYTES_MAX];
 };
 
 bool guest_is_quiesced(const struct guest *guest)
@@ -80,25 +83,42 @@ static void refuse(const struct guests *g, struct request *r, int code, const ch
 	g->answer(r, code, text, NULL);
 }
 
-void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
-		      const struct msgpack_object *params)
+/* Returns false, and has answered @r, unless the agent of @vm can be asked. */
+static bool admit(struct guests *g, struct request *r, const struct store_vm *vm)
 {
-	const struct msgpack_object *command = unpack_key(params, "command");
-	char *text;
-
-	if (!g->ops || !guests_is_running(g, vm->spec.name, vm->gen)) {
+	if (!g->ops || !guests_is_running(g, vm->spec.name, vm->gen))
 		refuse(g, r, PROTO_E_CONFLICT, vm->spec.name, "the VM is not running yet, or is frozen");
-		return;
-	}
-	text = xcalloc(1, COMMAND_BYTES_MAX);
-	if (!unpack_str(command, text, COMMAND_BYTES_MAX))
-		refuse(g, r, PROTO_E_INVALID, vm->spec.name, "the request needs a command of at most 64 KiB");
 	else if (is_overdue(g, vm->spec.name))
 		refuse(g, r, PROTO_E_UNREACHABLE, vm->spec.name,
 		       "an earlier guest agent request has no response after 10 s; check the console, or try again");
 	else
+		return true;
+	return false;
+}
+
+void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
+		      const struct msgpack_object *params)
+{
+	char *text = xcalloc(1, COMMAND_BYTES_MAX);
+
+	if (!unpack_str(unpack_key(params, "command"), text, COMMAND_BYTES_MAX))
+		refuse(g, r, PROTO_E_INVALID, vm->spec.name, "the request needs a command of at most 64 KiB");
+	else if (admit(g, r, vm))
 		ask(g, (struct question){.request = r}, vm->spec.name, text);
 	free(text);
+}
+
+void guests_order_agent(struct guests *g, struct request *r, const struct store_vm *vm,
+			const struct guests_order *order)
+{
+	struct question q = {.request = r};
+
+	CHECK(order->result->len > 0);
+	if (!admit(g, r, vm))
+		return;
+	buf_append(&q.result, order->result->data, order->result->len);
+	text_fit(q.remedy, sizeof q.remedy, order->remedy);
+	ask(g, q, vm->spec.name, order->command);
 }
 
 bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
@@ -175,6 +195,17 @@ static const struct result_key guests_agent_keys[] = {
 #undef S
 const struct result guests_agent_result = {"GuestAgentAnswer", guests_agent_keys};
 
+static void finish_order(const struct guests *g, const struct question *q, const struct hypervisor_event *ev)
+{
+	char text[sizeof ev->text + sizeof q->remedy];
+
+	(void)snprintf(text, sizeof text, "%s%s", ev->text, ev->code == -ENOTCONN ? q->remedy : "");
+	if (ev->answer)
+		g->answer(q->request, 0, NULL, &q->result);
+	else
+		refuse(g, q->request, ev->code == -EOPNOTSUPP ? PROTO_E_INVALID : PROTO_E_UNREACHABLE, ev->vm, text);
+}
+
 void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
 {
 	struct question q = take(g, ev->gen);
@@ -183,6 +214,8 @@ void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
 
 	if (q.cb) {
 		q.cb(q.ctx, ev->answer, ev->code, ev->text);
+	} else if (q.result.len > 0) {
+		finish_order(g, &q, ev);
 	} else if (r && ev->answer && strlen(ev->answer) <= ANSWER_BYTES) {
 		result_encode(&guests_agent_result, ev, &result);
 		g->answer(r, 0, NULL, &result);
@@ -192,6 +225,7 @@ void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
 		refuse(g, r, PROTO_E_UNREACHABLE, ev->vm, ev->text);
 	}
 	buf_free(&result);
+	buf_free(&q.result);
 	free(ev->answer);
 }
 
@@ -204,6 +238,7 @@ void guests_agent_close(struct guests *g)
 		if (q->request)
 			g->answer(q->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
 		free(q->deferred);
+		buf_free(&q->result);
 		free(q);
 	}
 }

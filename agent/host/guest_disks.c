@@ -7,6 +7,7 @@
 #include "agent/node/pools.h"
 #include "base/backoff.h"
 #include "store/vms/attachments.h"
+#include "store/volumes/volume_tuning.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -57,7 +58,7 @@ static void add_serials(const struct guests *g, const struct store_vm *row, stru
 		if (store_attachment(g->health.store, &detaching[k], &(struct attachment){0}))
 			attachment_serial(detaching[k].name, old->serial);
 		else
-			(void)store_disk_names(g->health.store, &detaching[k], 1, old);
+			(void)store_guest_serials(g->health.store, &detaching[k], 1, old);
 		for (size_t i = 0; i < vm->n_disks; i++)
 			if (strcmp(vm->disks[i].serial, old->serial) == 0)
 				vm->disks[i].size = 0;

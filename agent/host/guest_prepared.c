@@ -89,7 +89,7 @@ bool guests_describe(struct guests *g, const struct store_vm *vm, const struct g
 	for (size_t i = 0; i < v.platform.n_drives; i++)
 		buf_printf(ret, "%s\n", v.platform.media[i]);
 	buf_append(ret, &v.cards, sizeof v.cards);
-	return v.hostdevs.n == 0 && !has_lost_nic(g, &v);
+	return v.hostdevs.n == 0 && !v.platform.boots_once && !has_lost_nic(g, &v);
 }
 
 /* The guest may have run elsewhere between two generations of this node. */

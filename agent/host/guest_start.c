@@ -39,7 +39,7 @@ void guest_describe_disks(const struct guests *g, const struct store_vm *row, st
 	size_t n;
 	const struct store_volume *disks = node_disks(g->node, row, &n);
 
-	n = store_disk_names(g->health.store, disks, n, names);
+	n = store_guest_serials(g->health.store, disks, n, names);
 	for (size_t i = 0; i < n; i++)
 		memcpy(vm->disks[i].serial, names[i].serial, sizeof vm->disks[i].serial);
 	for (size_t i = vm->n_disks - vm->n_attached; i < vm->n_disks; i++)

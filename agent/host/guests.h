@@ -117,6 +117,14 @@ bool guests_has_resumed(struct guests *g, const char *vm, uint64_t gen);
 struct msgpack_object;
 void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
 		      const struct msgpack_object *params);
+/* [loop] The same for a command that kedged has composed for @r. Nothing of the order is kept. */
+struct guests_order {
+	const char *command;
+	const struct buf *result; /* of @r, if the agent succeeds */
+	const char *remedy;       /* ends the error if the guest has no agent */
+};
+void guests_order_agent(struct guests *g, struct request *r, const struct store_vm *vm,
+			const struct guests_order *order);
 /* [loop] The same for kedged's own commands to generation @gen of @vm. @cb gets the JSON response, or NULL and the
  * reason with its code: -ENOTCONN if the guest has no agent, and -EOPNOTSUPP if the agent has refused the command. It
  * is not called after guests_close(). Without @cb, guests_close() still sends the command if the agent is idle. False:

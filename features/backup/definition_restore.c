@@ -109,9 +109,9 @@ static void name_attached(const struct msgpack_object *disks, const struct saved
 		memcpy(ret, d->name, sizeof d->name);
 }
 
-/* Packs the name and the serial number of disk @i; the serial number never changes. An attached volume is recreated
- * under its own name, except in a copy, where it becomes an ordinary disk. In a drill, the disk's name is shortened to
- * fit, because no user can choose a shorter name for the VM. */
+/* Packs the name and the serial number of disk @i; only a copy loses the field `serial`. An attached volume is
+ * recreated under its own name, except in a copy, where it becomes an ordinary disk. In a drill, the disk's name is
+ * shortened to fit, because no user can choose a shorter name for the VM. */
 static void restore_disk_name(const struct msgpack_object *vm, const struct saved_disks *saved, size_t i,
 			      const struct definition_changes *changes, struct pack *p)
 {
@@ -128,8 +128,12 @@ static void restore_disk_name(const struct msgpack_object *vm, const struct save
 	else if (changes->is_drill)
 		(void)name_derive(name, sizeof name - strlen(copy) - strlen("."), "%s", name);
 	pack_kv_str(p, "name", name);
-	if (name_is_valid(saved->names[i].serial))
+	if (unpack_key(disk, "serial") && (!copy[0] || changes->is_drill)) { /* a licence may depend on it */
+		definition_copy_key(disk, "serial", p);
+	} else if (name_is_valid(saved->names[i].serial)) {
 		pack_kv_str(p, "serial", saved->names[i].serial);
+		pack_kv_bool(p, "serial_is_derived", true);
+	}
 	if (copy[0])
 		return;
 	if (name_is_valid(saved->names[i].name))
@@ -321,7 +325,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 		   changes->name[0] || changes->network[0] ? "network-config " : "",
 		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 || is_unplugged(vm, changes) ? "check " : "",
 		   changes->is_drill  ? "priority "
-		   : changes->name[0] ? "bios-uuid bios-serial "
+		   : changes->name[0] ? "bios-uuid bios-serial smbios "
 				      : "");
 	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++) {
 		if (!hardware_is_cluster_specific(f))

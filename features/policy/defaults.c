@@ -139,9 +139,9 @@ void policy_fill_defaults(const struct policy_spec *p, const struct kind *k, con
 
 static bool is_changeable(const char *path)
 {
-	static const char *const fixed[] = {"hardware", "devices",     "firmware",  "secure-boot",
-					    "tpm",      "find-loader", "bios-uuid", "bios-serial",
-					    "com1",     "login",       "encrypted", "disks.encrypted"};
+	static const char *const fixed[] = {"hardware",    "devices",         "firmware",    "secure-boot", "tpm",
+					    "find-loader", "bios-uuid",       "bios-serial", "com1",        "login",
+					    "encrypted",   "disks.encrypted", "smbios",      "disks.serial"};
 
 	for (size_t i = 0; path && i < ARRAY_LEN(fixed); i++)
 		if (strncmp(path, fixed[i], strlen(fixed[i])) == 0)

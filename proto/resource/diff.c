@@ -135,7 +135,8 @@ static const struct result_key changed_field_keys[] = {
 	{"field", RESULT_STRING, FROM(field)},
 	{"from", RESULT_STRING | OR_NULL, FROM(from)},
 	{"to", RESULT_STRING | OR_NULL, FROM(to)},
-	{"counts", RESULT_STRING, FROM(counts), .values = "at once|next start|never", .help = "when it takes effect"},
+	{"counts", RESULT_STRING, FROM(counts), .values = "at once|next start|never|first boot",
+	 .help = "when it takes effect"},
 	{0},
 };
 #undef S
@@ -156,8 +157,10 @@ static const char *shorten_value(const struct buf *value, size_t skipped, char r
 /* Compare two values as texts, and tell them when they differ. */
 static void tell(struct diff *d, const char *path, enum field_counts counts, struct buf *from, struct buf *to)
 {
-	static const char *const words[] = {
-		[COUNTS_AT_ONCE] = "at once", [COUNTS_NEXT_START] = "next start", [COUNTS_NEVER] = "never"};
+	static const char *const words[] = {[COUNTS_AT_ONCE] = "at once",
+					    [COUNTS_NEXT_START] = "next start",
+					    [COUNTS_NEVER] = "never",
+					    [COUNTS_FIRST_BOOT] = "first boot"};
 	char before[VALUE_BYTES], after[VALUE_BYTES];
 
 	if (from->len != to->len || (to->len > 0 && memcmp(from->data, to->data, to->len) != 0)) {
@@ -249,7 +252,8 @@ static void compare_order(struct diff *d, const struct field *f, const struct pa
 	uint32_t n = MEMBER_AT(uint32_t, to, f->count);
 	struct buf a = {0}, b = {0};
 
-	if (f->counts != COUNTS_NEXT_START || n != MEMBER_AT(uint32_t, from, f->count))
+	if ((f->counts != COUNTS_NEXT_START && f->counts != COUNTS_FIRST_BOOT) ||
+	    n != MEMBER_AT(uint32_t, from, f->count))
 		return;
 	for (uint32_t i = 0; i < n; i++)
 		if (!pairs->old[i])

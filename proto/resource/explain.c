@@ -91,6 +91,7 @@ static const char *when_it_counts(const struct kind *k, const struct field *f)
 		[COUNTS_AT_ONCE] = "immediately",
 		[COUNTS_NEXT_START] = "at the next VM start",
 		[COUNTS_NEVER] = "never (fixed at creation)",
+		[COUNTS_FIRST_BOOT] = "at the guest's first boot",
 	};
 
 	for (size_t i = 0; f->counts == COUNTS_AT_ONCE && i < k->n; i++) /* it acts like the field that it replaces */

@@ -28,7 +28,7 @@ enum field_type {
 };
 
 /* When does a change act on a VM that runs? */
-enum field_counts { COUNTS_AT_ONCE, COUNTS_NEXT_START, COUNTS_NEVER };
+enum field_counts { COUNTS_AT_ONCE, COUNTS_NEXT_START, COUNTS_NEVER, COUNTS_FIRST_BOOT };
 
 /* An entry of FIELD_MAP. */
 struct named_text {

@@ -24,6 +24,7 @@ struct volume_spec {
 	uint32_t replicas;
 	bool encrypted, protect, backup, small_sectors;
 	uint64_t active_size;
+	char serial[21]; /* of a disk; "": derived from its name */
 	char pool[NAME_BYTES_MAX];
 	uint32_t n_nodes; /* that shall have a replica */
 	char nodes[REPLICAS_MAX][NAME_BYTES_MAX];
@@ -40,6 +41,20 @@ struct vm_boot {
 	char initrd[PATH_BYTES_MAX];
 	char cmdline[CMDLINE_BYTES_MAX];
 };
+
+#define SMBIOS_TEXT_BYTES 65
+
+struct vm_smbios {
+	uint64_t said;
+	char manufacturer[SMBIOS_TEXT_BYTES], product[SMBIOS_TEXT_BYTES], version[SMBIOS_TEXT_BYTES];
+	char sku[SMBIOS_TEXT_BYTES], family[SMBIOS_TEXT_BYTES];
+};
+
+/* Its fields are strings, and have the names of QEMU's option -smbios. */
+extern const struct kind smbios_kind;
+
+/* [any] Whether libvirt accepts @serial for a disk. */
+bool disk_serial_is_valid(const char *serial);
 
 #define CHECK_PATH_BYTES_MAX 256
 
@@ -184,7 +199,8 @@ struct vm_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint32_t vcpus, sockets;
-	char cpu[16], bios_uuid[40], bios_serial[65];
+	char cpu[16], bios_uuid[40], bios_serial[SMBIOS_TEXT_BYTES];
+	struct vm_smbios smbios;
 	uint64_t memory;
 	bool run, protect, filter_ping, internal;
 	uint32_t hardware; /* version */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a VM. */
+#include "base/features.h"
 #include "proto/resource/presets.h"
 #include "proto/resource/table.h"
 
@@ -14,6 +15,19 @@ static const struct field boot_fields[] = {
 	{"cmdline", "kernel command line", TEXT(cmdline), .counts = COUNTS_NEXT_START, .example = "console=ttyS0"},
 };
 static const struct kind boot_kind = {"boot", "boot", "direct kernel boot", FIELDS(boot_fields)};
+#undef S
+
+#define S struct vm_smbios
+static const struct field smbios_fields[] = {
+	{"manufacturer", "QEMU if omitted", TEXT(manufacturer), .counts = COUNTS_NEXT_START, .example = "ExampleCorp"},
+	{"product", "the name of the virtual board if omitted", TEXT(product), .counts = COUNTS_NEXT_START,
+	 .example = "LabelBox"},
+	{"version", "the product's version; the machine type if omitted", TEXT(version), .counts = COUNTS_NEXT_START,
+	 .example = "B2"},
+	{"sku", "the product's SKU number", TEXT(sku), .counts = COUNTS_NEXT_START, .example = "LB-200"},
+	{"family", "the product's family", TEXT(family), .counts = COUNTS_NEXT_START, .example = "Labellers"},
+};
+const struct kind smbios_kind = {"smbios", "smbios", "system information", FIELDS(smbios_fields)};
 #undef S
 
 #define S struct vm_check
@@ -53,7 +67,7 @@ static const struct kind ha_kind = {"ha", "ha", "failover settings", FIELDS(ha_f
 #define S struct vm_cloud_init
 static const struct field cloud_init_fields[] = {
 	{"user-data", "#cloud-config, a script, or another format that cloud-init supports; it is never shown",
-	 PATH(user_data), .may_be_inline = true, .counts = COUNTS_NEXT_START, .example = "./user-data"},
+	 PATH(user_data), .may_be_inline = true, .counts = COUNTS_FIRST_BOOT, .example = "./user-data"},
 	{"meta-data", "the meta-data; if omitted, the instance ID and hostname are generated", PATH(meta_data),
 	 .may_be_inline = true, .counts = COUNTS_NEXT_START, .example = "./meta-data"},
 	{"network-config", "the text of a cloud-init network configuration that replaces the generated one",
@@ -65,7 +79,7 @@ static const struct kind cloud_init_kind = {"cloud-init", "cloud-init", "cloud-i
 
 #define S struct ssh_key
 static const struct field ssh_key_fields[] = {
-	{"key", "one line in authorized_keys format", TEXT(key), .required = true, .counts = COUNTS_NEXT_START,
+	{"key", "one line in authorized_keys format", TEXT(key), .required = true, .counts = COUNTS_FIRST_BOOT,
 	 .example = "ssh-ed25519 AAAAC3... otto"},
 };
 static const struct kind ssh_key_kind = {"ssh-key", "an SSH key", "a public key", FIELDS(ssh_key_fields)};
@@ -74,9 +88,9 @@ static const struct kind ssh_key_kind = {"ssh-key", "an SSH key", "a public key"
 #define S struct vm_login
 static const struct field login_fields[] = {
 	{"user", "user to create, with passwordless sudo or doas", NAME(user), .preset = "admin", .shows_default = true,
-	 .counts = COUNTS_NEXT_START},
+	 .counts = COUNTS_FIRST_BOOT},
 	{"ssh-keys", "SSH public keys authorized for this user", LIST(ssh_keys, ssh_key_kind), .by_name = true,
-	 .counts = COUNTS_NEXT_START, .example = "[ssh-ed25519 AAAAC3... otto]"},
+	 .counts = COUNTS_FIRST_BOOT, .example = "[ssh-ed25519 AAAAC3... otto]"},
 };
 static const struct kind login_kind = {"login", "login", "login account", FIELDS(login_fields)};
 #undef S
@@ -233,6 +247,8 @@ static const struct field vm_fields[] = {
 	 .counts = COUNTS_NEXT_START, .example = "01004d56-0302-0504-0607-08090a0b0c0d"},
 	{"bios-serial", "the system serial number that the guest sees; none if omitted", TEXT(bios_serial),
 	 .in_specs = true, .counts = COUNTS_NEXT_START, .example = "SN-0042"},
+	{"smbios", "the system information (DMI) that the guest sees, on which a licence may depend",
+	 GROUP(smbios, smbios_kind), .in_specs = true, .level = FEATURE_SAME_MACHINE},
 	{"com1", "the guest's first serial port; with passthrough, the console follows the serial devices",
 	 ENUM(com1, "console", "passthrough"), .preset = "console", .in_specs = true, .counts = COUNTS_NEXT_START},
 	{"clock", "the time in the hardware clock; local is the node's time zone, as Windows expects",

@@ -113,14 +113,41 @@ static const char *check_pci_slot(const struct vm_spec *vm, size_t n)
 	return NULL;
 }
 
+bool disk_serial_is_valid(const char *serial)
+{
+	while (isalnum((unsigned char)*serial) || (*serial && strchr("-_ .+", *serial)))
+		serial++;
+	return *serial == '\0';
+}
+
+static bool is_printable(const char *text)
+{
+	while (*text >= ' ' && *text <= '~')
+		text++;
+	return *text == '\0';
+}
+
+static int check_smbios(const struct vm_spec *vm, const struct msgpack_object *root, struct mistake *m)
+{
+	char path[ERR_FIELD_BYTES];
+
+	if (!is_printable(vm->bios_serial))
+		return mistake_in(m, root, "bios-serial", "bios-serial must be printable ASCII");
+	for (const struct field *f = smbios_kind.fields; f < smbios_kind.fields + smbios_kind.n; f++) {
+		(void)snprintf(path, sizeof path, "smbios.%s", f->name);
+		if (!is_printable((const char *)&vm->smbios + f->offset))
+			return mistake_in(m, root, path, "%s must be printable ASCII", path);
+	}
+	return 0;
+}
+
 /* @root may be NULL. */
 static int check_kept_hardware(const struct vm_spec *vm, const struct msgpack_object *root, struct mistake *m)
 {
 	char path[ERR_FIELD_BYTES];
 
-	for (const char *c = vm->bios_serial; *c; c++)
-		if (*c < ' ' || *c > '~')
-			return mistake_in(m, root, "bios-serial", "bios-serial must be printable ASCII");
+	if (check_smbios(vm, root, m) < 0)
+		return -EINVAL;
 	if (strcmp(vm->devices, "legacy") == 0 && strcmp(vm->firmware, "uefi") == 0)
 		return mistake_in(m, root, "devices",
 				  "devices: legacy requires firmware: bios; use compatible for UEFI");

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a volume, and of a VM's disk, which is one too. */
+#include "base/features.h"
 #include "proto/resource/table.h"
 
 #define S struct volume_spec
@@ -52,5 +53,8 @@ static const struct field disk_fields[] = {
 	COMMON_FIELDS,
 	{"volume", "existing unattached volume to attach with its data; if omitted, disk NAME uses volume VM.NAME",
 	 NAME(volume), .refers_to = "volume", .counts = COUNTS_NEXT_START, .example = "old.root"},
+	{"serial", "the serial number that the guest sees; if omitted, a disk keeps it, and a new disk has its name",
+	 TEXT(serial), .in_specs = true, .stays = true, .counts = COUNTS_NEXT_START, .level = FEATURE_SAME_MACHINE,
+	 .example = "DISK-4711"},
 };
 const struct kind disk_kind = {"disk", "a disk", "a replicated disk of a VM", FIELDS(disk_fields)};

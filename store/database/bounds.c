@@ -47,6 +47,7 @@ const struct store_bound store_bounds[] = {
 	{"interruption_notes", INTERRUPTIONS_MAX + INTERRUPTIONS_TRIM_EVERY + GUEST_RECORDS_MAX, 272},
 	{"downtime", (uint64_t)(DOWNTIME_MONTHS + 1) * GUEST_RECORDS_MAX, 224},
 	{"shutdowns", VMS_MAX, 96},
+	{"boots", VMS_MAX, 256},
 	{"migrations", VMS_MAX, 512},
 	{"deleted_vms", DELETED_VMS_MAX, 640 + DELETED_BYTES_TOTAL / DELETED_VMS_MAX},
 	{"deleted_disks", (uint64_t)VM_DISKS_MAX * DELETED_VMS_MAX, 160},

@@ -180,6 +180,7 @@ static const struct table {
 	{"adaptive_volumes", 0, NULL},
 	{"addresses", 1, on_address},
 	{"answers", 0, NULL},
+	{"boots", 0, on_vm_part},
 	{"deleted_disks", 0, NULL},
 	{"deleted_vms", 0, NULL},
 	{"doubts", 0, on_volume_part},

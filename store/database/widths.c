@@ -27,6 +27,8 @@ static const struct store_width widths[] = {
 	{"backup_watches", "target", 0, NAME_BYTES_MAX},
 	{"backup_watches", "uuid", 1, UUID_BYTES},
 	{"backup_watches", "finding", 3, REASON_BYTES_MAX},
+	{"boots", "vm", 0, NAME_BYTES_MAX},
+	{"boots", "image", 1, NAME_BYTES_MAX},
 	{"certificates", "id", 0, STORE_KEY_ID_BYTES},
 	{"certificates", "name", 1, NAME_BYTES_MAX},
 	{"certificates", "role", 2, FIELD(store_node, role)},

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Commands about VMs and their placements. */
 #include "store/internal.h"
+#include "store/vms/boot_once.h"
 
 #include "store/vms/failures.h"
 #include "store/history/interruptions.h"
@@ -113,6 +114,8 @@ void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct 
 	store_failures_forget_vm(s, c->name); /* the old definition may have been the cause */
 	if (!c->run && old.spec.run)
 		store_guest_ends(s, &old, CAUSE_STOP, NULL);
+	if (!c->run)
+		store_boot_once_forget(s, c->name, false);
 	if (c->run && !old.spec.run)
 		store_shutdown_forget(s, c->name);
 	sql_write(&s->q,
@@ -130,6 +133,7 @@ static void delete_row(struct store *s, const char *name)
 	CHECK(store_vm(s, name, &vm));
 	store_guest_deleted(s, &vm);
 	store_guest_keep_labels(s, &vm);
+	store_boot_once_forget(s, name, true);
 	store_disks_release(s, name, vm.since);
 	sql_write(&s->q, "DELETE FROM placements WHERE tenant='default' AND vm=?", "s", name);
 	sql_write(&s->q, "DELETE FROM vms WHERE tenant='default' AND name=?", "s", name);
@@ -171,6 +175,8 @@ void store_apply_vm_want(struct store *s, const struct command_vm_want *c, struc
 		store_shutdown_forget(s, c->name);
 	if (!c->run && vm.spec.run)
 		store_guest_ends(s, &vm, CAUSE_STOP, NULL);
+	if (!c->run)
+		store_boot_once_forget(s, c->name, false);
 	if (c->run != vm.spec.run)
 		store_failures_forget_vm(s, c->name);
 	sql_write(&s->q, "UPDATE vms SET run=? WHERE tenant='default' AND name=?", "us", (uint64_t)c->run, c->name);
@@ -276,6 +282,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		  c->vm);
 	sql_write(&s->q, "DELETE FROM guest_sizes WHERE vm=?", "s", c->vm);
 	store_shutdown_forget(s, c->vm);
+	store_boot_once_move(s, &vm, c->to);
 	if (vm.end_hard && s->level >= FEATURE_SHUTDOWN_TIMEOUT) /* a kill concerns one generation */
 		sql_write(&s->q, "UPDATE placements SET end_hard=0 WHERE tenant='default' AND vm=?", "s", c->vm);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the hardware of VMs adds to images: which of them need UEFI, and which are in CD-ROM drives. */
 #include "store/internal.h"
+#include "store/vms/boot_once.h"
 
 #include <string.h>
 
@@ -38,6 +39,9 @@ void store_refer_to_cdroms(struct store *s, const char *vm, const struct message
 	for (size_t i = 0; i < unpack_count(drives); i++)
 		if (unpack_str(unpack_at(drives, i), to.name, sizeof to.name) && strcmp(to.name, "none") != 0)
 			store_resource_refer(s, &from, &to);
+	text_fit(to.name, sizeof to.name, store_boot_once(s, vm).image);
+	if (to.name[0])
+		store_resource_refer(s, &from, &to);
 	unpack_free(&u);
 }
 
@@ -45,7 +49,8 @@ size_t store_vm_cdroms(struct store *s, const char *vm, char ret[VM_CDROMS_MAX][
 {
 	sqlite3_stmt *st = sql_query(&s->q,
 				     "SELECT digest FROM refs JOIN images ON tenant='default' AND images.name=to_name"
-				     " WHERE kind='vm' AND refs.name=? AND to_kind='image'",
+				     " WHERE kind='vm' AND refs.name=?1 AND to_kind='image'"
+				     " ORDER BY to_name IS NOT (SELECT image FROM boots WHERE vm=?1), to_name",
 				     "s", vm);
 	size_t n = 0;
 
@@ -64,8 +69,8 @@ void store_image_release(struct store *s, const char *image, struct store_result
 
 	while (sql_row(&s->q, st)) {
 		sql_str(st, 0, vm, sizeof vm);
-		store_refuse(r, PROTO_E_CONFLICT, "image '%s' is in a CD-ROM drive; run `kedge vm eject %s` first",
-			     image, vm);
+		store_refuse(r, PROTO_E_CONFLICT, "image '%s' is in a CD-ROM drive; run `kedge vm %s %s` first", image,
+			     strcmp(store_boot_once(s, vm).image, image) == 0 ? "restart" : "eject", vm);
 	}
 	if (r->code == 0)
 		sql_write(&s->q, "DELETE FROM uefi_images WHERE name=?", "s", image);

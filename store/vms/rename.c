@@ -165,6 +165,7 @@ static const char *const vm_updates[] = {
 	"UPDATE guest_sizes SET vm=?2 WHERE vm=?1",
 	"UPDATE migrations SET vm=?2 WHERE vm=?1",
 	"UPDATE shutdowns SET vm=?2 WHERE vm=?1",
+	"UPDATE boots SET vm=?2 WHERE vm=?1",
 	"UPDATE restoring SET vm=?2 WHERE vm=?1",
 };
 

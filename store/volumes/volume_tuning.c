@@ -14,9 +14,23 @@ struct store_tuning store_volume_tuning(struct store *s, const char *name)
 		(void)store_unpack(&u, &spec);
 	(void)unpack_u64(unpack_key(u.root, "active-size"), &ret.active_size);
 	(void)unpack_bool(unpack_key(u.root, "small-sectors"), &ret.has_small_sectors);
+	(void)unpack_str(unpack_key(u.root, "serial"), ret.serial, sizeof ret.serial);
 	unpack_free(&u);
 	buf_free(&spec);
 	return ret;
+}
+
+size_t store_guest_serials(struct store *s, const struct store_volume *disks, size_t n,
+			   struct disk_name ret[VM_DISKS_MAX])
+{
+	n = store_disk_names(s, disks, n, ret);
+	for (size_t i = 0; i < n; i++) {
+		const struct store_tuning tuning = store_volume_tuning(s, ret[i].volume);
+
+		if (tuning.serial[0])
+			memcpy(ret[i].serial, tuning.serial, sizeof ret[i].serial);
+	}
+	return n;
 }
 
 bool store_volume_is_adaptive(struct store *s, const char *id)

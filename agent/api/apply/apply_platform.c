@@ -48,7 +48,7 @@ void apply_detect_firmware(struct api *api, const struct msgpack_object *doc, co
 
 /* ---- validation ---- */
 
-static int check_medium(struct api *api, const char *name, struct err *e)
+int apply_check_medium(struct api *api, const char *name, struct err *e)
 {
 	struct store_image image;
 
@@ -110,7 +110,7 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 	if (rc == 0)
 		rc = check_ports(spec, count_guest_disks(doc, is_uefi) + spec->n_cdrom, e);
 	for (size_t i = 0; i < spec->n_cdrom && rc == 0; i++)
-		rc = err_field(e, check_medium(api, spec->cdrom[i], e), "cdrom.%zu", i);
+		rc = err_field(e, apply_check_medium(api, spec->cdrom[i], e), "cdrom.%zu", i);
 	return rc;
 }
 

@@ -27,4 +27,7 @@ void apply_image_needs_uefi(const char *image, struct change *c);
 bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
 			    struct store_volume *ret_old, struct wanted *ret);
 
+/* Refuses the image @name unless a CD-ROM drive can hold it. */
+[[nodiscard]] int apply_check_medium(struct api *api, const char *name, struct err *e);
+
 #endif

@@ -4,6 +4,7 @@
 #include "agent/api/apply/apply_container.h"
 
 #include "agent/api/apply/apply_platform.h"
+#include "agent/api/apply/apply_serial.h"
 #include "base/derive.h"
 #include "store/vms/deleted.h"
 
@@ -31,7 +32,7 @@ static void find_serial(struct api *api, const struct msgpack_object *disk, cons
 {
 	const struct disk_name record = present ? *present : store_disk_record(api->store, d->vm, d->volume);
 
-	if (!unpack_str(restored(api, disk, "serial"), ret, DISK_SERIAL_BYTES))
+	if (!apply_serial_is_derived(api, disk) || !unpack_str(unpack_key(disk, "serial"), ret, DISK_SERIAL_BYTES))
 		text_fit(ret, DISK_SERIAL_BYTES, present || strcmp(record.name, d->name) == 0 ? record.serial : "");
 }
 

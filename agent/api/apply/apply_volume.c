@@ -7,7 +7,7 @@
 #include "agent/api/apply/apply_place.h"
 #include "agent/api/apply/apply_platform.h"
 #include "agent/api/apply/apply_pool.h"
-#include "agent/api/apply/apply_spec.h"
+#include "agent/api/apply/apply_serial.h"
 #include "agent/api/vms/attachments.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/vms/hotplug.h"
@@ -48,7 +48,6 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 		  struct apply_places *places, struct change *c, struct err *e)
 {
 	struct command_volume_create body = {.size = w->size, .replicas = w->replicas};
-	bool has_spec;
 	size_t n;
 	int rc;
 
@@ -76,7 +75,7 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 	apply_add_image(api, w, body.id, c);
 	if (w->nodes[0])
 		add_set(w, w->replicas, c);
-	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);
+	return apply_disk_spec(api, w->name, w->doc, where, c, e);
 }
 
 static int grow(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
@@ -124,7 +123,6 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 		  struct apply_places *places, struct change *c, struct err *e)
 {
 	uint32_t replicas = w->has_replicas ? w->replicas : old->replicas;
-	bool has_spec;
 	int rc;
 
 	if (old->deleting)
@@ -153,7 +151,7 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 	predict_replicas(old, replicas, places->effects);
 	if (replicas != old->replicas || (w->has_nodes && memcmp(w->nodes, old->nodes, sizeof w->nodes) != 0))
 		add_set(w, replicas, c);
-	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);
+	return apply_disk_spec(api, w->name, w->doc, where, c, e);
 }
 
 static int change_with_firmware(struct api *api, const struct wanted *w, const char *where,
@@ -254,7 +252,7 @@ static bool is_recreated(const struct api *api, const struct msgpack_object *dis
 
 static bool has_own_spec(const struct msgpack_object *doc)
 {
-	static const char *const keys[] = {"backup", "labels", "description", "active-size", "small-sectors"};
+	static const char *const keys[] = {"backup", "labels", "description", "active-size", "small-sectors", "serial"};
 
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		if (unpack_key(doc, keys[i]))
@@ -537,6 +535,8 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 		return has_firmware;
 	encrypted_imply(api, vm, w, n, has_firmware);
 	rc = err_field(e, hotplug_check_list(api, vm, w, n, where, e), "disks");
+	if (rc == 0)
+		rc = apply_check_serials(api, doc, vm, where, e);
 	if (rc == 0)
 		rc = attachments_check_serials(api, disks, vm, where, e);
 	if (rc == 0)

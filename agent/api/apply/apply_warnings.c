@@ -36,6 +36,32 @@ static bool is_same_login(const struct vm_login *a, const struct vm_login *b)
 	return ret;
 }
 
+static bool differs(const struct msgpack_object *text, const struct buf *old)
+{
+	const uint8_t *p;
+	size_t n;
+
+	return unpack_bin(text, &p, &n) && n > 0 && (n != old->len || memcmp(p, old->data, n) != 0);
+}
+
+/* cloud-init creates users and runs commands once for each instance ID, which only the meta-data can change. */
+static void warn_of_first_boot(struct api *api, const struct msgpack_object *doc, const char *vm,
+			       const struct vm_spec *old, bool has_new_login, struct buf *effects)
+{
+	struct buf user_data = {0}, meta_data = {0};
+	bool had_data = store_vm_seed(api->store, vm, &user_data, &meta_data) || spec_has_cloud_init(old);
+	bool has_new_user_data = differs(unpack_key(doc, "user_data"), &user_data);
+
+	if (had_data && (has_new_login || has_new_user_data) && !differs(unpack_key(doc, "meta_data"), &meta_data))
+		effect_add(
+			effects, EFFECT_WARNING, "vm", vm,
+			"keeps its old login%s if it has booted before, even after a restart; `kedge vm password %s` "
+			"sets a password or an SSH key",
+			has_new_user_data ? ", packages and files" : "", vm);
+	buf_free(&user_data);
+	buf_free(&meta_data);
+}
+
 static void warn_of_login(struct api *api, const struct msgpack_object *doc, const char *vm, const struct vm_spec *old,
 			  const struct vm_spec *spec, struct buf *effects)
 {
@@ -44,14 +70,11 @@ static void warn_of_login(struct api *api, const struct msgpack_object *doc, con
 	if (spec->login.n_ssh_keys > 0 && key)
 		effect_add(effects, EFFECT_WARNING, "vm", vm,
 			   "may get no login: %s in its user-data can turn off the vendor-data that creates it", key);
-	if (is_same_login(&old->login, &spec->login))
-		return;
-	if (spec->container.image[0] || spec->hyperv)
+	if (!spec->container.image[0] && !spec->hyperv)
+		warn_of_first_boot(api, doc, vm, old, !is_same_login(&old->login, &spec->login), effects);
+	else if (!is_same_login(&old->login, &spec->login))
 		effect_add(effects, EFFECT_WARNING, "vm", vm, "gets its login only from cloud-init, which %s",
 			   spec->hyperv ? "Windows lacks" : "containers lack");
-	else if (store_vm(api->store, vm, &(struct store_vm){0}))
-		effect_add(effects, EFFECT_WARNING, "vm", vm,
-			   "keeps its old login if it has booted before; edit ~/.ssh/authorized_keys in the guest");
 }
 
 /* The disk OLD.root of a deleted VM leaves OLD.firmware behind. */

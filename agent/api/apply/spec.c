@@ -3,8 +3,10 @@
 #include "agent/api/apply/spec.h"
 
 #include "agent/api/apply/apply_encrypted.h"
+#include "agent/api/apply/apply_serial.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/vms/hotplug.h"
+#include "agent/image/network_config.h"
 
 #include "proto/resource/resource.h"
 #include "store/database/unreadable.h"
@@ -217,6 +219,8 @@ static void of_document(struct api *api, const struct msgpack_object *doc, const
 	if (ret->replicas < ret->n_nodes)
 		ret->replicas = ret->n_nodes;
 	read_note(api->store, &disk_kind, volume, doc, ret);
+	if (apply_serial_is_derived(api, doc))
+		ret->serial[0] = '\0';
 }
 
 /* @old: the VM as it is. */
@@ -305,6 +309,23 @@ static void tell_disk_names(struct api *api, const struct store_vm *old, const s
 	}
 }
 
+bool spec_has_cloud_init(const struct vm_spec *vm)
+{
+	const struct vm_cloud_init *c = &vm->cloud_init;
+
+	return c->user_data[0] || c->meta_data[0] || c->network_config[0] || vm->login.n_ssh_keys > 0 ||
+	       network_config_is_required(vm);
+}
+
+/* Whether a start applies a field that is otherwise only for the first boot. A guest's first cloud-init disk has a new
+ * instance ID, and a container's user-data names its files. */
+static bool repeats_first_boot(const struct vm_spec *from, const struct vm_spec *to)
+{
+	if (to->container.image[0])
+		return strcmp(from->cloud_init.user_data, to->cloud_init.user_data) != 0;
+	return !spec_has_cloud_init(from) && spec_has_cloud_init(to);
+}
+
 /* Whether the list of disks can change immediately depends on the VM. A new CD-ROM drive needs a start. */
 static bool tell_vm(struct api *api, const struct store_vm *old, const struct vm_spec *from, const struct vm_spec *to,
 		    struct pack *p)
@@ -325,7 +346,7 @@ static bool tell_vm(struct api *api, const struct store_vm *old, const struct vm
 	k.fields = fields;
 	(void)kind_diff(&k, from, to, p, &next_start);
 	tell_disk_names(api, old, from, p);
-	return next_start;
+	return next_start || repeats_first_boot(from, to);
 }
 
 bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,

@@ -48,4 +48,7 @@ void spec_amend_vm(struct api *api, const void *spec, struct buf *text);
 bool spec_load_volume(struct api *api, const char *name, void *ret);
 bool spec_is_disk(struct api *api, const char *volume);
 
+/* [any] Whether the guest of @vm, which includes its cloud-init files, gets a cloud-init disk. */
+bool spec_has_cloud_init(const struct vm_spec *vm);
+
 #endif

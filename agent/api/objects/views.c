@@ -11,6 +11,7 @@
 #include "agent/api/cluster/power.h"
 #include "agent/api/alerts/routine.h"
 #include "agent/api/requests/scope.h"
+#include "agent/api/vms/rescue.h"
 #include "agent/api/vms/shutdown.h"
 #include "agent/api/apply/spec.h"
 #include "agent/api/alerts/troubles.h"
@@ -141,6 +142,8 @@ static const struct result_key vm_status_keys[] = {
 	{"answers_at", RESULT_STRING | OR_NULL, FROM(answers), COLUMN(7, "ADDRESS"), .help = "the guest's IP address"},
 	{"since", RESULT_TIME, VIA(vm, since)},
 	{"", RESULT_KEYS, .put = observations_put_boot, WHEN(is_detailed), .of = &guest_boot_result},
+	{"boot_image", RESULT_STRING | OR_ABSENT, .put = rescue_put_image, WHEN(is_detailed),
+	 .help = "the ISO image from which it boots once; not in lists"},
 	{"fails", RESULT_INTEGER, VIA(vm, fails), .help = "failures in a row"},
 	{"next_start", RESULT_STRING | OR_NULL, FROM(live.restart), .help = "the changes that wait for the next start"},
 	{"migration", RESULT_OBJECT | OR_NULL, .put = migration_put, .of = &migration_result,

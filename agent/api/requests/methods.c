@@ -21,6 +21,7 @@
 #include "agent/api/vms/placement.h"
 #include "agent/api/objects/readiness.h"
 #include "agent/api/requests/scope.h"
+#include "agent/api/vms/rescue.h"
 #include "agent/api/vms/screen.h"
 #include "agent/api/vms/shutdown.h"
 #include "agent/api/objects/views.h"
@@ -565,6 +566,11 @@ const struct method core_methods[] = {
 	 .admits_console = true, .summary = "Force the VM off; it stays stopped"},
 	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED,
 	 .admits_console = true, .summary = "Shut the VM down and start it again"},
+	{"vm.boot", METHOD_DERIVED, VERB_OPERATE, "vm", params_boot, .is_strict = true, .change = method_vm_boot,
+	 .scope = SCOPE_NAMED, .result = &vm_started_result, .summary = "Boot the VM once from an ISO image"},
+	{"vm.password", METHOD_GUEST, VERB_OPERATE, "vm", params_password, .is_strict = true,
+	 .local = method_vm_password, .scope = SCOPE_NAMED, .on_core = true, .result = &password_result,
+	 .summary = "Set a password or add SSH keys through the guest agent"},
 	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address, .on_core = true,
 	 .summary = "Give the receiving node the new address of this node"},
 	{"node.event", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_event,

@@ -2,6 +2,7 @@
  * The methods that attach a volume for an owner and detach it, and what is shown of such attachments. */
 #include "agent/api/vms/attachments.h"
 
+#include "agent/api/apply/apply_serial.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/feature.h"
@@ -13,6 +14,7 @@
 #include "agent/node/risk.h"
 #include "proto/resource/resource.h"
 #include "store/vms/attachments.h"
+#include "store/volumes/volume_tuning.h"
 #include "store/vms/condition.h"
 #include "agent/api/objects/views.h"
 
@@ -135,7 +137,7 @@ static bool has_serial(struct api *api, const struct store_vm *vm, const char *s
 	const struct store_volume *disks = node_disks(api->node, vm, &n);
 	bool found = strcmp(serial, SEED_SERIAL) == 0;
 
-	n = store_disk_names(api->store, disks, n, names);
+	n = store_guest_serials(api->store, disks, n, names);
 	for (size_t i = 0; i < n; i++)
 		found |= strcmp(names[i].serial, serial) == 0;
 	disks = node_attached(api->node, vm, &n);
@@ -319,7 +321,7 @@ int attachments_check_serials(struct api *api, const struct msgpack_object *disk
 	size_t n_attached = 0, n;
 	const struct store_volume *attached = row ? node_attached(api->node, row, &n_attached) : NULL;
 
-	n = n_attached ? apply_name_disks(api, disks, vm, names) : 0;
+	n = n_attached ? apply_guest_serials(api, disks, vm, names) : 0;
 	for (size_t k = 0; k < n_attached; k++) {
 		attachment_serial(attached[k].name, serial);
 		for (size_t i = 0; i < n; i++)

@@ -6,6 +6,7 @@
 #include "agent/api/vms/qos.h"
 #include "agent/api/apply/spec.h"
 #include "proto/resource/resource.h"
+#include "store/vms/boot_once.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,33 @@ static enum hypervisor_devices device_set(const char *name)
 	if (strcmp(name, "scsi") == 0)
 		return HYPERVISOR_SCSI;
 	return strcmp(name, "legacy") == 0 ? HYPERVISOR_LEGACY : HYPERVISOR_VIRTIO;
+}
+
+/* Appends a property of a QEMU option. A single comma in @value would begin another one. */
+static void add_property(const char *name, const char *value, struct buf *ret)
+{
+	if (value[0])
+		buf_printf(ret, ",%s=", name);
+	for (const char *c = value; *c; c++)
+		buf_printf(ret, *c == ',' ? ",%c" : "%c", *c);
+}
+
+void platform_write_smbios(const struct vm_spec *spec, struct buf *ret)
+{
+	for (const struct field *f = smbios_kind.fields; f < smbios_kind.fields + smbios_kind.n; f++)
+		add_property(f->name, (const char *)&spec->smbios + f->offset, ret);
+}
+
+static void set_smbios(const struct vm_spec *spec, struct hypervisor_platform *ret)
+{
+	struct buf text = {0};
+
+	add_property("serial", spec->bios_serial, &text);
+	platform_write_smbios(spec, &text);
+	buf_append(&text, "", 1);
+	CHECK(text.len <= sizeof ret->smbios);
+	memcpy(ret->smbios, text.data, text.len);
+	buf_free(&text);
 }
 
 void platform_of_spec(const struct vm_spec *spec, struct images *images, struct hypervisor_platform *ret)
@@ -51,7 +79,7 @@ void platform_of_spec(const struct vm_spec *spec, struct images *images, struct 
 					    .n_boot = spec->n_boot_order,
 					    .n_drives = spec->n_cdrom};
 	memcpy(ret->bios_uuid, spec->bios_uuid, sizeof ret->bios_uuid);
-	memcpy(ret->bios_serial, spec->bios_serial, sizeof ret->bios_serial);
+	set_smbios(spec, ret);
 	for (size_t i = 0; i < spec->n_networks; i++)
 		ret->has_nic_models |= nic_options_model(&spec->networks[i]) != NULL;
 	for (size_t i = 0; i < spec->n_boot_order; i++)
@@ -61,10 +89,25 @@ void platform_of_spec(const struct vm_spec *spec, struct images *images, struct 
 			images_cdrom_path(images, spec->cdrom[i], ret->media[i]);
 }
 
+/* Firmware boots only from the first drive. The exit of QEMU ends the boot, and must not stop the VM. */
+static void boot_from(const char *image, struct images *images, struct hypervisor_platform *ret)
+{
+	images_cdrom_path(images, image, ret->media[0]);
+	if (ret->n_drives == 0)
+		ret->n_drives = 1;
+	ret->boot[0] = HYPERVISOR_BOOT_CDROM;
+	ret->n_boot = 1;
+	ret->boots_once = true;
+	ret->stays_off = false;
+}
+
 void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret)
 {
+	const struct boot_once once = store_boot_once(store, vm);
 	struct vm_spec spec;
 
 	spec_of_vm(store, vm, &spec);
 	platform_of_spec(&spec, images, ret);
+	if (once.has_begun)
+		boot_from(once.image, images, ret);
 }

@@ -11,5 +11,7 @@ struct vm_spec;
 /* [loop] A drive whose image is not on this node is empty. */
 void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret);
 void platform_of_spec(const struct vm_spec *spec, struct images *images, struct hypervisor_platform *ret);
+/* [any] Append the group smbios as properties of QEMU's option. */
+void platform_write_smbios(const struct vm_spec *spec, struct buf *ret);
 
 #endif

@@ -155,6 +155,19 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, struct v
 		restart_add_field(report, "networks");
 }
 
+void restart_explain_serials(const struct buf *args, const struct disk_name *disks, size_t n,
+			     char ret[REASON_BYTES_MAX])
+{
+	bool differs = false;
+
+	if (args->len == 0 || args->data[args->len - 1] != '\0')
+		return;
+	for (const struct disk_name *d = disks; d < disks + n; d++)
+		differs |= has_value(args, "export", d->volume) && !has_value(args, "serial", d->serial);
+	if (differs)
+		add(ret, "disks.serial");
+}
+
 /* Only between virtio and compatible: the start stamp records the other choices. */
 static bool has_other_devices(const struct buf *args, const struct hypervisor_platform *platform)
 {

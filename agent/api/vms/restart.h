@@ -7,6 +7,7 @@
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
 #include "store/store.h"
+#include "store/vms/devices.h"
 
 /* [any] In words, what of its definition a running VM does not have; "" when it has all. @args: the arguments of its
  * QEMU, each with a zero behind it. They say what it has whoever started it, and after an upgrade too. @lacks_cards:
@@ -28,6 +29,10 @@ void restart_add_field(struct peer_wait *report, const char *field);
 /* [any] Add to @ret what the same @args lack of @platform. */
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
 			      struct peer_wait *ret);
+
+/* [any] Add to @ret if the same @args have one of the @n @disks with another serial number. */
+void restart_explain_serials(const struct buf *args, const struct disk_name *disks, size_t n,
+			     char ret[REASON_BYTES_MAX]);
 
 /* [any] For a node with KVM: add to @ret if the same @args are those of an emulated guest. */
 void restart_explain_emulation(const struct buf *args, char ret[REASON_BYTES_MAX]);

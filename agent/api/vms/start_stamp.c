@@ -3,7 +3,9 @@
  * invisible to the guest, and survives migrations and restarts of kedged. Later releases must keep the checksums. */
 #include "agent/api/vms/restart.h"
 
+#include "agent/api/apply/spec.h"
 #include "agent/api/vms/nic_options.h"
+#include "agent/api/vms/platform.h"
 #include "agent/api/vms/qos.h"
 
 #include <stdio.h>
@@ -13,7 +15,8 @@
 
 #define PREFIX       START_STAMP_PREFIX
 #define SECRETS_MARK "-z"
-#define SETTINGS_MAX (11 + VM_CARDS_MAX)
+#define SEED_MARK    "-i"
+#define SETTINGS_MAX (13 + VM_CARDS_MAX)
 #define MARK_BYTES   sizeof "-01234567"
 
 static_assert(sizeof PREFIX + 20 + SETTINGS_MAX * MARK_BYTES <= HYPERVISOR_STAMP_BYTES, "all settings fit");
@@ -22,6 +25,7 @@ struct setting {
 	const char *field;
 	char mark[MARK_BYTES];
 	bool is_unset; /* then the stamp has no mark that starts like this one */
+	enum { COMPARED, COMPARED_WITHOUT_SEED_MARK, COMPARED_WITH_SEED_MARK, NOT_COMPARED } use;
 };
 
 /* Frees @value. */
@@ -89,6 +93,39 @@ static struct setting setting_if_set(const char *field, char letter, const char 
 	return s;
 }
 
+/* Returns the mark of what cloud-init applies at every boot, or what makes a boot its first one. */
+static struct setting setting_of_seed(struct store *store, const char *vm, const struct vm_spec *spec)
+{
+	struct buf user_data = {0}, value = {0};
+	bool has_disk = store_vm_seed(store, vm, &user_data, &value) || spec_has_cloud_init(spec);
+	struct setting s;
+
+	buf_printf(&value, "%s %d %d", spec->cloud_init.network_config, spec->dhcp_by_mac, has_disk);
+	s = setting_of("cloud-init", &value);
+	s.mark[1] = SEED_MARK[1];
+	s.use = COMPARED_WITH_SEED_MARK;
+	buf_free(&user_data);
+	return s;
+}
+
+static struct setting setting_of_smbios(const struct vm_spec *spec)
+{
+	struct buf text = {0};
+	struct setting s;
+
+	platform_write_smbios(spec, &text);
+	buf_append(&text, "", 1);
+	s = setting_if_set("smbios", 'm', (const char *)text.data);
+	buf_free(&text);
+	return s;
+}
+
+static bool is_compared(const struct setting *s, const char *stamp)
+{
+	return s->use == COMPARED ||
+	       s->use == (strstr(stamp, SEED_MARK) ? COMPARED_WITH_SEED_MARK : COMPARED_WITHOUT_SEED_MARK);
+}
+
 static size_t list_settings(struct store *store, const char *vm, const struct vm_spec *spec,
 			    struct setting ret[SETTINGS_MAX])
 {
@@ -105,11 +142,17 @@ static size_t list_settings(struct store *store, const char *vm, const struct vm
 	(void)store_vm_seed(store, vm, &value, &value);
 	buf_printf(&value, "%s%s", spec->cloud_init.network_config, spec->dhcp_by_mac ? "dhcp-by-mac" : "");
 	ret[n++] = setting_of("cloud-init", &value);
-	if (spec->container.image[0])
+	if (spec->container.image[0]) {
 		ret[n - 1].field = "files"; /* its user-data has their key */
+	} else {
+		ret[n - 1].use = COMPARED_WITHOUT_SEED_MARK;
+		ret[n++] = setting_of_seed(store, vm, spec);
+	}
 	for (size_t i = 0; i < spec->login.n_ssh_keys; i++)
 		buf_printf(&value, "%s %s\n", spec->login.user, spec->login.ssh_keys[i].key);
 	ret[n++] = setting_of("login", &value);
+	ret[n - 1].use = NOT_COMPARED; /* the previous release expects the mark */
+	ret[n++] = setting_of_smbios(spec);
 	ret[n++] = setting_of_slots(spec->volume_slots);
 	ret[n++] = setting_if_set("devices", 'h', has_later_devices ? spec->devices : "");
 	ret[n++] = setting_if_set("bios-serial", 's', spec->bios_serial);
@@ -221,6 +264,7 @@ void start_stamp_compare(struct store *store, const char *dir, const struct stor
 	if (ret->started == ret->compared)
 		return;
 	for (size_t i = 0, n = list_settings(store, vm->spec.name, spec, settings); i < n; i++)
-		if ((strstr(stamp, settings[i].mark) != NULL) == settings[i].is_unset)
+		if (is_compared(&settings[i], stamp) &&
+		    (strstr(stamp, settings[i].mark) != NULL) == settings[i].is_unset)
 			restart_add_field(ret, settings[i].field);
 }

@@ -42,7 +42,7 @@ PUT_COPY(action)
 /* Like the drift, it has no values. */
 static const struct result_key field_keys[] = {
 	{"field", RESULT_STRING, .put = put_field},
-	{"counts", RESULT_STRING, .put = put_counts, .values = "at once|next start|never",
+	{"counts", RESULT_STRING, .put = put_counts, .values = "at once|next start|never|first boot",
 	 .help = "when it takes effect"},
 	{0},
 };

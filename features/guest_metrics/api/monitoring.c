@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "store/history/guest_state.h"
+#include "store/volumes/volume_tuning.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -72,18 +73,22 @@ static const char *disk_name_of(const struct store_vm *vm, const struct store_vo
 	return v && strncmp(v->name, vm->spec.name, n) == 0 && v->name[n] == '.' ? v->name + n + 1 : NULL;
 }
 
-/* A disk's serial number is its name, to which udev may add a prefix. */
+/* udev may add a prefix to a disk's serial number. */
 static const struct store_volume *disk_of(struct api *api, const struct store_vm *vm, const struct file_system *fs)
 {
 	const char *underscore = strrchr(fs->serial, '_');
 	size_t n;
 	const struct store_volume *disks = node_guest_disks(api->node, vm, &n);
+	struct disk_name names[VM_DISKS_MAX];
+	size_t n_own;
+	const struct store_volume *own = node_disks(api->node, vm, &n_own);
 
-	for (size_t i = 0; i < n; i++) {
-		const char *name = disk_name_of(vm, &disks[i]);
+	n_own = store_guest_serials(api->store, own, n_own, names);
+	for (size_t i = 0; i < n_own; i++) {
+		const char *serial = names[i].serial;
 
-		if (name && (strcmp(name, fs->serial) == 0 || (underscore && strcmp(name, underscore + 1) == 0)))
-			return &disks[i];
+		if (strcmp(serial, fs->serial) == 0 || (underscore && strcmp(serial, underscore + 1) == 0))
+			return &own[i];
 	}
 	return n == 1 && fs->total_bytes <= disks->size ? disks : NULL;
 }

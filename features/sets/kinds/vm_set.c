@@ -56,8 +56,8 @@ static const char *find_exclusive(const struct vm_spec *vm)
 		if (vm->networks[i].mac[0] || vm->networks[i].address[0])
 			return vm->networks[i].mac[0] ? "networks.mac" : "networks.address";
 	for (size_t i = 0; i < vm->n_disks; i++)
-		if (vm->disks[i].volume[0])
-			return "disks.volume";
+		if (vm->disks[i].volume[0] || vm->disks[i].serial[0])
+			return vm->disks[i].volume[0] ? "disks.volume" : "disks.serial";
 	if (vm->bios_uuid[0] || vm->bios_serial[0])
 		return vm->bios_uuid[0] ? "bios-uuid" : "bios-serial";
 	if (vm->cloud_init.meta_data[0])

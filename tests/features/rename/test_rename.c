@@ -25,7 +25,7 @@ static void test_every_column_is_known(void **)
 	static const char follow[] =
 		" addresses.vm events.object failure_codes.vm failures.vm guest_sizes.vm jobs.object migrations.vm"
 		" placements.vm refs.to_name repositories.vm resources.owner_name restoring.vm shutdowns.vm"
-		" site_vms.vm vm_files.vm volumes.vm ";
+		" boots.vm site_vms.vm vm_files.vm volumes.vm ";
 	static const char stay[] = " alerts.object guests.last_name ";
 	struct store *s;
 	sqlite3_stmt *st;

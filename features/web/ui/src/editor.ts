@@ -18,7 +18,8 @@ import { invalidate, obstacle, presetDiskSize, state } from './state';
 import { Change, Changes, Doc, Kind, Plan, Resource } from './types';
 import { badge, button, changeButton, empty, note, segmented } from './widgets';
 
-const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start' };
+const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start',
+  'first boot': 'at the first boot only' };
 
 function presetVm(): Doc {
   return { memory: state.presets.memory, disks: [{ name: 'root', size: presetDiskSize() }] };
