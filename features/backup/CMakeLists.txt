@@ -53,6 +53,9 @@ kedge_library(backup SOURCES
   spec.c
   subject.c
   take.c
+  target_copy.c
+  target_reset.c
+  target_rules.c
   task.c
   LINK kedge_job kedge_repository kedge_resource kedge_storage)
 kedge_program(kedge-files SOURCES browse/guestfs.c browse/main.c browse/names.c browse/results.c browse/tree.c

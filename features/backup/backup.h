@@ -32,6 +32,7 @@ struct backups_config {
 	const struct core *core;
 	struct jobs *jobs;
 	guests_answer answer;
+	void (*fail)(struct request *r, int code, const char *text, const struct err_keys *keys);
 	struct caller caller;
 	struct caller drill_caller; /* for requests to the console and the guest agent of a drill's VM */
 	/* Reports the progress of a scheduled backup, repeatedly. The callback fills in the project and the node of

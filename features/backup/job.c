@@ -2,6 +2,7 @@
  * Runs one attempt of a backup job: calls the function for the job's kind, and commits the outcome. */
 #include "features/backup/api/feature.h"
 #include "features/backup/internal.h"
+#include "features/backup/target_changes.h"
 #include "store/volumes/fetch.h"
 
 #include <errno.h>
@@ -91,6 +92,8 @@ const struct job_kind *const backup_jobs[] = {
 	ROW(BACKUP_JOB_DRILL, drill_run, false),
 	ROW(BACKUP_JOB_EXPORT, export_run, false),
 	ROW(BACKUP_JOB_REBUILD, rebuild_run, false),
+	ROW(BACKUP_JOB_RESET, target_reset_run, false),
+	ROW(BACKUP_JOB_COPY, target_copy_run, false),
 	nullptr,
 };
 

@@ -7,6 +7,7 @@
 #include "features/backup/anomaly.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
+#include "features/backup/target_changes.h"
 #include "store/database/unreadable.h"
 #include "base/mask.h"
 
@@ -106,6 +107,8 @@ static int locate(const struct operation *op, struct repository_location *ret)
 		named = backup_source_of(config->store, config->cluster, &op->row);
 	backup_path_format(&named, own);
 	ret->target = type_of(&target);
+	text_fit(ret->name, sizeof ret->name, source->key.target);
+	target_describe_location(config, &target, &op->row, ret);
 	memcpy(ret->url, target.path[0] ? target.path : target.url, sizeof ret->url);
 	(void)snprintf(ret->path, sizeof ret->path, "%s%s%.300s", target.prefix, target.prefix[0] && path[0] ? "/" : "",
 		       path);
@@ -494,6 +497,8 @@ int operation_open(struct operation *op)
 		op->request.patience_sec = QUERY_PATIENCE_SEC;
 	if (rc == 0)
 		rc = task_call(t, prepare_cb, &preparation);
+	if (rc == 0)
+		rc = target_check_disk(op, &preparation.location);
 	if (rc == 0)
 		rc = make_cache(op);
 	if (rc < 0)

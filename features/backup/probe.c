@@ -6,6 +6,7 @@
 #include "features/planning/planning.h"
 #include "store/backups/verified.h"
 #include "features/backup/results.h"
+#include "features/backup/target_rules.h"
 
 #include <errno.h>
 #include <math.h>
@@ -93,6 +94,8 @@ static const struct result_key target_space_keys[] = {
 	 .help = "absent if the target does not report it"},
 	{"free_bytes", RESULT_INTEGER, FROM(free_bytes), WHEN(total_bytes)},
 	{"recycle_bin", RESULT_STRING | OR_NULL, FROM(recycle_bin)},
+	{"bucket", RESULT_OBJECT, FROM(bucket), WHEN(bucket.is_known), .of = &bucket_rules_result,
+	 .help = "on S3 and Azure"},
 	{0},
 };
 #undef S
@@ -229,8 +232,12 @@ static int list_as_rebuild(struct task *t, struct findings *found)
 	}
 	operation_close(&op);
 	if (rc == 0 && has_points && !has_own)
-		rc = err_set(&t->error, -ENOENT, "the directory %s is missing; attach the storage that has the backups",
-			     own);
+		return err_suggest(
+			&t->error,
+			err_set(&t->error, -ENOENT,
+				"the storage lacks this cluster's backups; check that the right one is mounted"),
+			"backup-target.reset", t->query.target,
+			"; to start afresh on it, run `kedge backup-target reset %s`", t->query.target);
 	return rc < 0 ? err_wrap(&t->error, rc, "a rebuild would find no backups") : 0;
 }
 
@@ -238,6 +245,7 @@ static int list_as_rebuild(struct task *t, struct findings *found)
 static int test(struct task *t, struct hosts *hosts, struct findings *found)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
+	char loss[BACKUP_TEXT_BYTES_MAX];
 	int rc, others = 0;
 
 	t->spec.source.key = repository_key(t->query.target, "");
@@ -253,6 +261,8 @@ static int test(struct task *t, struct hosts *hosts, struct findings *found)
 		rc = operation_finish(&op);
 	rc = end_probe(&op, rc);
 	found->space = op.result.space;
+	if (rc == 0 && bucket_describe_loss(&found->space.bucket, loss))
+		return err_set(&t->error, -EINVAL, "%s", loss);
 	if (rc == 0 && others == 0)
 		rc = list_as_rebuild(t, found);
 	if (rc == -ECANCELED)
@@ -323,6 +333,10 @@ static void put_warnings(const void *row, struct result_out *out)
 		(void)snprintf(text, sizeof text, "%s; " BIN_REMEDY, bin);
 		result_put_text(out, text);
 	}
+	if (bucket_describe_waste(&found->space.bucket, bin))
+		result_put_text(out, bin);
+	if (bucket_describe_risk(&found->space.bucket, bin))
+		result_put_text(out, bin);
 	if (found->other_cluster.code)
 		result_put_text(out, found->other_cluster.text);
 }
@@ -367,6 +381,25 @@ void backups_probe(struct backups *b, struct request *r, const struct backup_que
 
 /* ---- the leader's schedule ---- */
 
+/* Returns the revision of the last change of @target or of its secret, or 0 if the target does not exist. */
+static uint64_t revision_of(const struct backups *b, const char *target)
+{
+	struct store_resource own, secret = {0};
+	char name[NAME_BYTES_MAX];
+	struct buf stored = {0};
+	struct unpack u = {0};
+
+	if (!store_resource(b->config.store, BACKUP_TARGET_KIND, target, &own))
+		return 0;
+	if (unpack_str(unpack_key(definition_open_spec(b->config.store, BACKUP_TARGET_KIND, target, &stored, &u),
+				  "secret"),
+		       name, sizeof name))
+		(void)store_resource(b->config.store, "secret", name, &secret);
+	unpack_free(&u);
+	buf_free(&stored);
+	return own.revision > secret.revision ? own.revision : secret.revision;
+}
+
 const char *backups_target_error(const struct backups *b, const char *target)
 {
 	size_t slot = slot_of(b, target);
@@ -377,10 +410,9 @@ const char *backups_target_error(const struct backups *b, const char *target)
 bool backups_target_is_tested(const struct backups *b, const char *target)
 {
 	size_t slot = slot_of(b, target);
-	struct store_resource row;
+	uint64_t revision = revision_of(b, target);
 
-	return slot < BACKUP_TARGETS_MAX && store_resource(b->config.store, BACKUP_TARGET_KIND, target, &row) &&
-	       b->targets[slot].tested_index >= row.revision;
+	return slot < BACKUP_TARGETS_MAX && revision && b->targets[slot].tested_index >= revision;
 }
 
 bool backups_target_has_passed(const struct backups *b, const char *target)
@@ -399,9 +431,12 @@ static bool is_used(const struct backups *b, const char *target)
 static bool has_alert(const struct backups *b, const struct target_health *health)
 {
 	const struct target_usage *usage = backups_usage_of(b, health->name);
+	char text[BACKUP_TEXT_BYTES_MAX];
 
 	return health->error[0] ||
-	       (usage && (usage->space.recycle_bin[0] || backup_used_share(&usage->space) >= DISK_LIMIT));
+	       (usage && (usage->space.recycle_bin[0] || backup_used_share(&usage->space) >= DISK_LIMIT ||
+			  bucket_describe_waste(&usage->space.bucket, text) ||
+			  bucket_describe_risk(&usage->space.bucket, text)));
 }
 
 static bool is_being_tested(const struct backups *b, const char *target)
@@ -412,27 +447,27 @@ static bool is_being_tested(const struct backups *b, const char *target)
 	return false;
 }
 
-/* Starts a test of @target if one is due. That is immediately the case when the target has changed, or when a node
- * joins or returns, since that node may lack the target's mount. */
+/* Starts a test of @target if one is due. That is immediately the case when the target or its secret has changed, or
+ * when a node joins or returns, since that node may lack the target's mount. */
 static void test_if_due(struct backups *b, const char *target, usec_t now)
 {
 	size_t slot = slot_of(b, target) < BACKUP_TARGETS_MAX ? slot_of(b, target) : slot_of(b, "");
 	struct target_health *health = b->targets + slot;
 	struct backup_query query = {.is_scheduled = true};
-	struct store_resource resource;
+	uint64_t revision = revision_of(b, target);
 	struct hosts hosts;
 
-	if (slot == BACKUP_TARGETS_MAX || !store_resource(b->config.store, BACKUP_TARGET_KIND, target, &resource))
+	if (slot == BACKUP_TARGETS_MAX || !revision)
 		return;
 	load_hosts(&b->config, &hosts);
 	health->nodes &= hosts.up;
 	if (is_being_tested(b, target))
 		return;
-	if ((now < health->next || !(has_alert(b, health) || is_used(b, target))) &&
-	    health->revision == resource.revision && health->nodes == hosts.up)
+	if ((now < health->next || !(has_alert(b, health) || is_used(b, target))) && health->revision == revision &&
+	    health->nodes == hosts.up)
 		return;
 	text_fit(health->name, sizeof health->name, target);
-	health->revision = resource.revision;
+	health->revision = revision;
 	health->nodes = hosts.up;
 	health->next = now + RETRY_AFTER;
 	text_fit(query.target, sizeof query.target, target);

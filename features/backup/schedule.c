@@ -28,7 +28,10 @@ static size_t count_tasks(const struct backups *b, task_run run, const char *tar
 
 static void answer(struct backups *b, struct task *t)
 {
-	b->config.answer(t->request, t->answer.len ? 0 : t->error.code, t->error.text, &t->answer);
+	if (t->answer.len == 0 && t->error.code)
+		b->config.fail(t->request, t->error.code, t->error.text, &t->error.keys);
+	else
+		b->config.answer(t->request, 0, t->error.text, &t->answer);
 	t->request = NULL;
 }
 

@@ -56,7 +56,10 @@ struct backup_job {
 		char retention[BACKUP_RETENTION_BYTES]; /* what a prune shortens all points' retention to; "": nothing
 							 */
 	};
-	uint64_t boot_timeout;
+	union {
+		uint64_t boot_timeout;
+		uint64_t bytes_per_sec; /* the limit of a copy between targets; 0: none */
+	};
 	uint32_t site_action; /* enum site_action; source.vm then names a recovery plan, and @point selects points */
 	bool no_start;
 	enum backup_encryption encryption;

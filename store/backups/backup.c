@@ -377,7 +377,10 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 			  c->key.uuid);
 		store_watches_tidy(s);
 		store_slices_tidy(s);
-		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
+		if (s->level >= FEATURE_TARGET_CHANGES && c->text[0])
+			store_event_add(s, "vm", row.vm, "backups on %s forgotten: %s", c->key.target, c->text);
+		else
+			store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
 		store_event_assign_to_backups(s, &row);
 		return;
 	}

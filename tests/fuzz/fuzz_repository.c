@@ -49,11 +49,11 @@ static void count_cb(void *ctx, const char *name, uint64_t bytes)
 	++*(unsigned *)ctx;
 }
 
-static void parse_versions(const struct buf *input, bool wants_directories)
+static void parse_versions(const struct buf *input, bool is_azure, bool wants_directories)
 {
 	struct version_marker marker = {0};
 	struct buf found = {0};
-	int rc = listing_parse_versions(input, "p/", wants_directories, &marker, &found);
+	int rc = listing_parse_versions(input, is_azure, "p/", wants_directories, &marker, &found);
 
 	CHECK(rc == 0 || rc == -EBADMSG);
 	for (size_t i = 0; i < COUNT(struct target_version, &found); i++)
@@ -71,9 +71,9 @@ static void parse_listings(const struct buf *input)
 
 		if (listing_parse(input, variant & 1, "p/", variant & 2, count_cb, &found, &next) < 0)
 			CHECK(found == 0);
+		parse_versions(input, variant & 1, variant & 2);
 	}
-	parse_versions(input, false);
-	parse_versions(input, true);
+	listing_parse_lifecycle(input, "p/", &(struct bucket_rules){0});
 	listing_error_code(input, code, sizeof code);
 	CHECK(text_mistake(code) == NULL);
 	buf_free(&next);

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Object stores on the loopback interface: MinIO, Azurite, and a small S3 server whose requests a test controls."""
 import base64
+import dataclasses
+import datetime
 import email.utils
 import hashlib
 import hmac
@@ -90,6 +92,11 @@ class Minio(Server):
                 "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--data-binary", body, *args, self.url + path]
         return subprocess.check_output(argv, text=True)
 
+    def set_lifecycle(self, path, *rules):
+        body = "<LifecycleConfiguration>%s</LifecycleConfiguration>" % "".join(f"<Rule>{r}</Rule>" for r in rules)
+        md5 = base64.b64encode(hashlib.md5(body.encode()).digest()).decode()
+        self.curl("PUT", path + "?lifecycle=", "--header", "Content-MD5: " + md5, body=body)
+
     def restic_argv(self, path, password, *args):
         return ["env", "AWS_ACCESS_KEY_ID=" + self.ACCOUNT, "AWS_SECRET_ACCESS_KEY=" + self.SECRET,
                 "RESTIC_PASSWORD=" + password, "restic", "--no-cache", "--repo", "s3:%s/%s" % (self.url, path), *args]
@@ -108,9 +115,8 @@ class Azurite(Server):
                    lambda: self.request("GET", "/"), AZURITE_ACCOUNTS="%s:%s" % (self.ACCOUNT, self.KEY))
         self.signed("PUT", "?restype=container&", 201)
 
-    def sas(self, permissions="rwdlc"):
+    def sas(self, permissions="rwdlc", expiry="2100-01-01T00:00:00Z"):
         """An account SAS for the blob service."""
-        expiry = "2100-01-01T00:00:00Z"
         text = "\n".join([self.ACCOUNT, permissions, "b", "sco", "", expiry, "", "", self.VERSION, "", ""])
         signature = base64.b64encode(hmac.digest(base64.b64decode(self.KEY), text.encode(), "sha256"))
         return urllib.parse.urlencode(dict(sv=self.VERSION, ss="b", srt="sco", sp=permissions, se=expiry,
@@ -259,6 +265,95 @@ class Scripted(http.server.ThreadingHTTPServer):
 
     def handle_error(self, request, client_address):
         """Tests kill clients."""
+
+    def close(self):
+        self.shutdown()
+        self.server_close()
+
+
+@dataclasses.dataclass
+class BlobVersion:
+    name: str
+    id: str
+    content: bytes
+    is_deleted: bool = False
+
+
+class BlobHandler(Handler):
+    def serve(self):
+        url = urllib.parse.urlsplit(self.path)
+        query, name = dict(urllib.parse.parse_qsl(url.query)), url.path.removeprefix("/container").lstrip("/")
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        with self.server.lock:
+            response = self.blob(name, query, body) if name else self.list(query)
+        self.send_response(response.status)
+        for header in {"Content-Length": len(response.body), **response.headers}.items():
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write(response.body)
+
+    do_GET = do_PUT = do_DELETE = serve
+
+    def blob(self, name, query, body):
+        versions = [v for v in self.server.versions if v.name == name]
+        if self.command == "PUT":
+            if query.get("comp") != "undelete":
+                self.server.write(name, body)
+            for version in versions if "comp" in query else ():
+                version.is_deleted = False
+            return Response(201)
+        wanted = query.get("versionid", self.server.current.get(name))
+        version = next((v for v in versions if v.id == wanted and not v.is_deleted), None)
+        if self.command == "DELETE" and "versionid" in query and "x" not in query["sp"]:
+            return Response(403, code="AuthorizationPermissionMismatch")
+        if not version:
+            return Response(404, code="BlobNotFound")
+        if self.command == "DELETE":
+            version.is_deleted = "versionid" in query
+            self.server.current.pop(name, None)
+            return Response(202)
+        if "x-ms-range" not in self.headers:
+            return Response(200, version.content, headers={"x-ms-version-id": version.id})
+        first, last = map(int, self.headers["x-ms-range"].removeprefix("bytes=").split("-"))
+        return Response(206, version.content[first:last + 1])
+
+    def list(self, query):
+        prefix, include = query.get("prefix", ""), query.get("include", "")
+        found = [v for v in sorted(self.server.versions, key=lambda v: (v.name, v.id)) if v.name.startswith(prefix)
+                 and ("versions" in include or self.server.current.get(v.name) == v.id)
+                 and ("deleted" in include or not v.is_deleted)]
+        if "delimiter" in query:
+            items = sorted({"<BlobPrefix><Name>%s%s/</Name></BlobPrefix>" % (prefix, v.name[len(prefix):].split("/")[0])
+                            for v in found})
+        else:
+            items = ["<Blob><Name>%s</Name><VersionId>%s</VersionId><Properties><Content-Length>%d</Content-Length>"
+                     "</Properties></Blob>" % (v.name, v.id, len(v.content)) for v in found]
+        first = int(query.get("marker", 0))
+        end = first + int(query.get("maxresults", self.PAGE))
+        page = "<EnumerationResults><Blobs>%s</Blobs><NextMarker>%s</NextMarker></EnumerationResults>"
+        return Response(200, (page % ("".join(items[first:end]), end if end < len(items) else "")).encode())
+
+
+class VersionedContainer(http.server.ThreadingHTTPServer):
+    """An Azure container with blob versioning and soft delete. It checks only the SAS permission to delete versions."""
+    request_queue_size = 64
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), BlobHandler)
+        self.versions, self.current, self.lock = [], {}, threading.Lock()
+        self.location = dict(target=supervisor.AZURE, url="http://127.0.0.1:%d/container" % self.server_port,
+                             secret="sp=rcwdl&sig=s")
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def write(self, name, content):
+        self.current[name] = datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%f0Z")
+        self.versions.append(BlobVersion(name, self.current[name], content))
+
+    def expire_versions(self, is_soft):
+        """As a lifecycle rule does, or the end of the retention of soft delete."""
+        for version in self.versions:
+            version.is_deleted = self.current.get(version.name) != version.id
+        self.versions = [v for v in self.versions if is_soft or not v.is_deleted]
 
     def close(self):
         self.shutdown()

@@ -43,7 +43,8 @@ MESSAGES = {
                     first_slice=0, lists_clusters=False, wants_lookup=False, needed=b"", shortens=False,
                     reads_new=False),
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
-                     no_proxy=""),
+                     no_proxy="", copies=0, as_of=0, is_awaited=False, name="", cluster="", is_rotated=False,
+                     is_prepared=False, newest="", lists_in_state=False),
     "ready": dict(has_base=False, is_unprotected=False, takes_shadows=False),
     "disk": dict(name="", export="", is_view=False, holds=0, bytes=0, data_bytes=0, shadow="", key="",
                  skips_lost=False, is_blank=False),
@@ -57,7 +58,10 @@ MESSAGES = {
     "answer": dict(committed=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
                    is_untouched=False, lost_bytes=0, has_damage=False, slices=0, total_bytes=0, free_bytes=0,
-                   recycle_bin="", is_bin_unproven=False, lookup_error="", held=0),
+                   recycle_bin="", is_bin_unproven=False, lookup_error="", held=0, is_bucket=False,
+                   has_read_lifecycle=False, expiry_rule="", expiry_days=0, archives=False, has_versions=False,
+                   versions_days=0, can_erase_versions=False, is_lock_enabled=False, lock_days=0, lock_mode="",
+                   extends_lock=False, credentials_expire=0),
 }
 
 

@@ -204,6 +204,28 @@ class FaultyServer(ScriptedCase):
             r.run("collect", "damaged", last=1)
             self.assertEqual(r.files(), files)
 
+    def test_a_full_bucket_can_be_emptied(self):
+        r, disk, full = self.repository, self.disk(), Response(403, code="QuotaExceeded")
+        for seed in (1, 2):
+            r.backup({"vda": disk})
+            disk.write(0, noise(seed, MIB))
+        self.refuse("PUT", "snapshots/", full)
+        r.backup({"vda": disk}, "full")  # whose point is committed, but cannot be published
+        self.refuse("PUT", "", full)
+        r.run("collect", "full", last=1)  # the previous release could not read the state
+        r.location["lists_in_state"] = True
+        result = r.run("collect", last=1)
+        self.assertEqual((result.forgotten, result.more, r.record.points), (1, True, 1))
+        self.assertGreater(result.freed_bytes, MIB)
+        self.assertFalse(r.run("collect", last=1).more)
+        self.server.reset()
+        r.run("collect", last=1)
+        self.assertEqual(len(r.check()), 1)
+        self.refuse("PUT", "", full)
+        r.run("destroy")
+        self.assertEqual(r.files(), [])
+        self.repository = None
+
     def test_restore_needs_no_write_access(self):
         self.repository.backup({"vda": self.disk()})
         self.refuse("PUT", "", Response(403, code="AccessDenied"))
@@ -224,6 +246,7 @@ class Owners(ScriptedCase):
     """Stops an operation at each of its writes, deletions and commits in turn, and lets a successor work."""
 
     slow = True
+    is_full = False  # for the first owner
 
     def prepare(self, points):
         self.repository = r = self.make_repository()
@@ -245,7 +268,13 @@ class Owners(ScriptedCase):
                     raise Response(0)
         first = stores.Scripted(self.server.root)
         self.addCleanup(first.close)
-        first.hook = lambda method, name: method in ("PUT", "DELETE") and gate(True)
+
+        def hook(method, _name):
+            if method == "PUT" and self.is_full:
+                raise Response(400, code="XMinioAdminBucketQuotaExceeded")
+            if method in ("PUT", "DELETE"):
+                gate(True)
+        first.hook = hook
         r.location.update(first.location)
         old = begin(on_commit=lambda _: gate(False), cache="old-owner")
         r.location.update(self.server.location)
@@ -296,6 +325,14 @@ class Owners(ScriptedCase):
 
     def test_killed_collection(self):
         self.each_step(2, self.collect, 16, kills=True)
+
+    def collect_in_full_bucket(self, **options):
+        self.repository.location["lists_in_state"] = True
+        return self.collect(**options)
+
+    def test_deposed_collection_in_a_full_bucket(self):
+        self.is_full = True
+        self.each_step(3, self.collect_in_full_bucket, 8, kills=False)
 
     def test_successor_completes_a_committed_point(self):
         r = self.prepare(1)
@@ -372,6 +409,38 @@ class Owners(ScriptedCase):
             self.assertTrue(f.read() == r.expected[point.time]["vda"])
 
 
+class AzureVersions(Case):
+    """Azurite has no versions, so this uses a model of Microsoft's documentation."""
+
+    def make_repository(self):
+        self.server = stores.VersionedContainer()
+        self.addCleanup(self.server.close)
+        return Repository(self.scratch, **self.server.location)
+
+    def test_a_compromised_cluster_cannot_destroy_the_backups(self):
+        r, self.repository, disk = self.repository, None, self.disk()
+        found = r.run("probe", point="test")
+        self.assertEqual((found.has_versions, found.can_erase_versions), (True, False))
+        self.assertTrue(r.stranger(secret="sp=rcwdlx&sig=s").run("probe", point="test").can_erase_versions)
+        for seed in (1, 2):
+            r.backup({"vda": disk})
+            disk.write(0, noise(seed, MIB))
+        r.run("collect", last=1)
+        self.server.expire_versions(is_soft=False)
+        (point,), before = r.points(), time.time_ns() // 1000
+        r.backup({"vda": disk})
+        self.server.write("cluster/vm/config", b"ransom")
+        for name in self.server.current.copy():
+            del self.server.current[name]
+        self.server.expire_versions(is_soft=True)
+        r.run("list", "not-found")
+        past = r.stranger(as_of=before)
+        self.assertEqual([p.id for p in past.points()], [point.id])
+        past.assert_restores(point)
+        self.assertEqual([e.name for e in past.stranger(path="cluster").run("browse").seen["entry"]], ["vm"])
+        self.assertEqual(self.server.current, {})
+
+
 class StoreCase(Case):
     step_needs = ("servers",)
 
@@ -429,6 +498,33 @@ class Minio(StoreCase):
         r.restic_argv = lambda *args: [word.replace(self.store.url, self.store.url + "-locked") for word in
                                        self.store.restic_argv(r.location["path"], r.location["password"], *args)]
         self.exercise(r)
+        found = r.run("probe", point="test")
+        self.assertEqual((found.lock_days, found.lock_mode, found.extends_lock, found.can_erase_versions),
+                         (1, "GOVERNANCE", True, False))
+
+    def test_a_probe_reports_the_rules(self):
+        self.repository, url = None, self.store.url + "-rules"
+        r = Repository(self.scratch, **{**self.location(), "url": url, "path": "shops", "cluster": "0123"})
+
+        def rules(*bodies):
+            self.store.set_lifecycle("-rules", *("<ID>r%d</ID><Status>%s</Status>%s" % (i, *rule)
+                                                 for i, rule in enumerate(bodies)))
+            return r.run("probe", point="test")
+
+        def expire(days, prefix, status="Enabled"):
+            return status, f"<Filter><Prefix>{prefix}</Prefix></Filter><Expiration><Days>{days}</Days></Expiration>"
+        self.store.curl("PUT", "-rules")
+        found = r.run("probe", point="test")
+        self.assertEqual((found.has_read_lifecycle, found.expiry_rule, found.has_versions), (True, "", False))
+        self.assertEqual(rules(expire(1, "logs/"), expire(2, "", "Disabled"), expire(3, "shops/4567/")).expiry_rule, "")
+        found = rules(expire(90, "sh"), expire(30, "shops/0123/web."))
+        self.assertEqual((found.expiry_rule, found.expiry_days), ("r1", 30))
+        self.store.curl("PUT", "-rules?versioning=",
+                        body="<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+        found = rules(("Enabled", "<Filter/><NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays>"
+                                  "</NoncurrentVersionExpiration>"))
+        self.assertEqual((found.expiry_rule, found.has_versions, found.versions_days, found.can_erase_versions,
+                          found.is_lock_enabled), ("", True, 7, True, False))
 
     def test_listing_of_several_pages(self):
         r = self.repository
@@ -478,6 +574,28 @@ class Azurite(StoreCase):
         r.stranger(secret="d3Jvbmc=").run("list", "denied")
         r.stranger(secret="not base64").run("list", "invalid")
         self.assertIn("create the container", r.stranger(url=r.location["url"] + "-x").run("list", "invalid").error)
+
+    def test_mistakes_are_named(self):
+        r, store = self.repository, self.store
+        r.backup({"vda": self.disk()})
+        for account, secret, outcome, words in (
+                ("", r.location["url"] + "?" + store.sas(), "invalid", "is a URL"),
+                ("", f"AccountName=kedge;AccountKey={store.KEY};", "invalid", "connection string"),
+                ("", store.KEY, "invalid", "field account"), (store.ACCOUNT, store.sas(), "invalid", "remove"),
+                ("", store.sas(expiry="2020-02-03T00:00:00Z"), "denied", "expired on 2020-02-03"),
+                ("", store.sas("rl"), "denied", "needs the permissions"),
+                ("", store.sas().replace("sig=", "sig=A"), "denied", '("Server failed to authenticate')):
+            error = r.stranger(account=account, secret=secret).run("probe", outcome).error
+            self.assertIn(words, error)
+            self.assertNotIn(secret[-12:], error)
+        found = r.stranger(account="", secret=store.sas(expiry="2099-01-01T00:00:00Z")).run("probe", point="test")
+        self.assertEqual((found.credentials_expire, found.has_versions), (4070908800 * 10**6, False))
+
+    def test_blobs_without_versions_can_be_read_as_of_a_time(self):
+        r = self.repository
+        r.backup({"vda": self.disk()})
+        past = r.stranger(as_of=int(time.time() + 5) * 10**6)
+        past.assert_restores(*past.points())
 
     def test_sas_token_and_listings_of_several_pages(self):
         r = self.repository

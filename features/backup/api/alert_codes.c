@@ -65,9 +65,24 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_BACKUP_TARGET_RECYCLING] = {
 		.code = "backup-target-recycling", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "The share has a [recycle bin](nas.md#recycle-bins) that keeps deleted files, or one that cannot be "
-			 "checked. A shorter retention would lose points, and free no space.",
-		.remedy = "turn the recycle bin off on the NAS, remove or rename its directory, then run `kedge backup-target test NAME`",
-		.resolved = "no longer has a recycle bin",
+			 "checked; or the bucket keeps versions for ever. A shorter retention would lose points, and free no space.",
+		.remedy = "turn the recycle bin off on the NAS and remove or rename its directory, or let the bucket's "
+			  "noncurrent versions expire; then run `kedge backup-target test NAME`",
+		.resolved = "no longer keeps deleted files",
+	},
+	[ALERT_BACKUP_TARGET_ERASING] = {
+		.code = "backup-target-erasing", .severity = ALERT_CRITICAL,
+		.cause = "A [lifecycle rule](../guides/backup-storage.md#what-the-test-reports) of the bucket deletes or archives files "
+			 "by their age. Even the newest points need old files, so all backups will become unreadable.",
+		.remedy = "remove the rule, or limit it to noncurrent versions; then run `kedge backup verify VM`",
+		.resolved = "no longer has a rule that erases backups",
+	},
+	[ALERT_BACKUP_TARGET_AT_RISK] = {
+		.code = "backup-target-at-risk", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "The target's SAS token expires within 21 days, or its versions or Object Lock would not "
+			 "[stop someone](../guides/backup-storage.md#protection) who controls the cluster.",
+		.remedy = "do what the alert's text says, then run `kedge backup-target test NAME`",
+		.resolved = "is no longer at risk",
 	},
 	[ALERT_BACKUP_POLICY_UNMATCHED] = {
 		.code = "backup-policy-unmatched", .severity = ALERT_WARNING,

@@ -213,16 +213,8 @@ static void find_unmatched(struct trouble_list *l, const struct backup_policy_sp
 
 void backup_health_find_alerts(struct trouble_list *l)
 {
-	const struct backups *backups = backup_state(l->api)->backups;
-	const struct backup_plan *plan = backups_plan(backups);
-	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
-	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX);
+	const struct backup_plan *plan = backups_plan(backup_state(l->api)->backups);
 
-	for (size_t i = 0; i < n; i++)
-		if (backups_target_error(backups, targets[i]))
-			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_FAILING], targets[i],
-					  "backup target %s: %s", targets[i],
-					  backups_target_error(backups, targets[i]));
 	target_usage_find_alerts(l);
 	for (size_t i = 0; i < plan->n_policies; i++)
 		find_unmatched(l, &plan->policies[i], plan->labels_match & 1u << i);

@@ -6,6 +6,7 @@
 #include "agent/api/requests/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/ownership.h"
+#include "features/backup/api/target_changes.h"
 #include "features/backup/backup.h"
 #include "features/backup/browse/results.h"
 #include "features/backup/results.h"
@@ -69,6 +70,12 @@ static const struct method methods[] = {
 	{"backup-target.test", METHOD_LOCAL, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true,
 	 .catches_up = true, .local = method_backup_target_test, .result = &target_test_result,
 	 .summary = "Test the backup target from every node"},
+	{"backup-target.reset", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true,
+	 .change = method_backup_target_reset, .result = &job_id_result,
+	 .summary = "Start afresh on storage that lacks the target's backups"},
+	{"backup-target.copy", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_backup_target_copy,
+	 .is_strict = true, .change = method_backup_target_copy, .result = &job_id_result,
+	 .summary = "Copy the target's backups to another target"},
 	{"backup.probe", METHOD_NODE, VERB_REPORT, "vm", .is_internal = true, .local = method_backup_probe},
 	{"volume.unlock", METHOD_CHANGE, VERB_ADMINISTER, "volume", params_volume_unlock, .is_strict = true,
 	 .change = method_volume_unlock, .summary = "Unlock a volume after an unfinished restore"},
@@ -120,6 +127,7 @@ static void open_feature(struct api *api)
 					      .core = api->core,
 					      .jobs = api->jobs,
 					      .answer = ctl_answer,
+					      .fail = ctl_fail_with,
 					      .caller = api_caller(api),
 					      .drill_caller = ctl_caller_as(api->ctl, &drill),
 					      .note_run = note_run,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The free space and the recycle bins of backup targets: their status, forecasts, alerts and metrics. */
+ * The health, the free space and the rules of backup targets: their status, forecasts, alerts and metrics. */
 #include "agent/api/alerts/troubles.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/internal.h"
@@ -7,6 +7,7 @@
 #include "features/metrics/history.h"
 #include "features/planning/planning.h"
 #include "features/backup/results.h"
+#include "features/backup/target_rules.h"
 
 #include <math.h>
 
@@ -88,7 +89,10 @@ static void find_alerts_of(struct trouble_list *l, const struct target_usage *us
 	const char *name = usage->name;
 	char bin[BACKUP_TEXT_BYTES_MAX];
 
-	if (backup_describe_bin(&usage->space, bin))
+	if (bucket_describe_risk(&usage->space.bucket, bin))
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_AT_RISK], name, "backup target %s: %s", name,
+				  bin);
+	if (backup_describe_bin(&usage->space, bin) || bucket_describe_waste(&usage->space.bucket, bin))
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_RECYCLING], name, "backup target %s: %s", name,
 				  bin);
 	if (backup_used_share(&usage->space) >= DISK_LIMIT)
@@ -98,8 +102,26 @@ static void find_alerts_of(struct trouble_list *l, const struct target_usage *us
 				  FILLING_HOURS / 24);
 }
 
+/* Adds the alert of a @target that has failed its test. */
+static void find_failure(struct trouble_list *l, const char *target)
+{
+	const struct backups *backups = backup_state(l->api)->backups;
+	const struct target_usage *usage = backups_usage_of(backups, target);
+	const char *error = backups_target_error(backups, target);
+	bool erases = usage && usage->space.bucket.expiry_rule[0];
+
+	if (error)
+		(void)trouble_add(l, &backup_alerts[erases ? ALERT_BACKUP_TARGET_ERASING : ALERT_BACKUP_TARGET_FAILING],
+				  target, "backup target %s: %s", target, error);
+}
+
 void target_usage_find_alerts(struct trouble_list *l)
 {
+	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX);
+
+	for (size_t i = 0; i < n; i++)
+		find_failure(l, targets[i]);
 	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++) {
 		const struct target_usage *usage = backups_usage_at(backup_state(l->api)->backups, i);
 

@@ -48,6 +48,10 @@ int command_vm_clone(const struct args *args, struct err *e);
 int command_backup_key(const struct args *args, struct err *e);
 /* Runs `kedge backup-target test`, which checks a target from every node. */
 int command_backup_target_test(const struct args *args, struct err *e);
+/* Runs `kedge backup-target reset`, which lets backups start again on blank storage. */
+int command_backup_target_reset(const struct args *args, struct err *e);
+/* Runs `kedge backup-target copy`, which copies all backups to another target. */
+int command_backup_target_copy(const struct args *args, struct err *e);
 /* Prints the free space of each target. Errors are ignored, because not every caller may read the targets. */
 void backup_print_spaces(const struct args *args);
 /* Prints each of the `warnings` in a method's @result. */

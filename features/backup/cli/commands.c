@@ -2,6 +2,7 @@
  * The commands and options for backups and snapshots. */
 #include "cli/feature.h"
 #include "features/backup/cli/backup.h"
+#include "features/backup/kinds/backup_target.h"
 
 static const struct command site_commands[] = {
 	{"site rebuild",
@@ -108,9 +109,22 @@ static const struct command backup_commands[] = {
 	 "", 2, command_backup_key},
 	{"backup-target test", "NAME", "check a backup target from every node",
 	 "Each node that is up writes, reads, lists and deletes a file, and must see the file of another node.\n"
-	 "The target is then listed as a rebuild would list it. One that is full fails, and a recycle bin causes a\n"
-	 "warning. A terminal also shows the free space.",
+	 "The target is then listed as a rebuild would list it. One that is full, or whose lifecycle rule erases\n"
+	 "backups, fails. A recycle bin, or a protection that does not hold, causes a warning. A terminal also\n"
+	 "shows the free space, or a bucket's rules, versions and lock.",
 	 "", 1, command_backup_target_test},
+	{"backup-target reset", "NAME [--yes] [--detach] [--dry-run]", "start afresh on blank storage",
+	 "After a NAS or disk was replaced, this forgets the backups that the storage lacks, so that the next\n"
+	 "ones start again there. The target, its key and its policies stay, and no file is deleted. With\n"
+	 "rotated=true, it prepares the attached disk instead. First check that the storage is mounted.",
+	 "--yes --detach --dry-run", 1 | PREVIEWS, command_backup_target_reset},
+	{"backup-target copy", "NAME TO [--cluster ID] [--bandwidth SIZE] [--detach]",
+	 "copy all backups to another target",
+	 "  kedge backup-target copy nas new-nas\n"
+	 "The copy is encrypted with the key of TO. Run this before a policy uses TO. Backups continue, and\n"
+	 "nothing is deleted. Repeat it to continue a copy, or to add newer points. --cluster copies the\n"
+	 "backups of another cluster, such as a lost one. --bandwidth limits the bytes per second, as in 5MiB.",
+	 "--cluster --bandwidth --detach", 2, command_backup_target_copy},
 	{"restore",
 	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] "
 	 "[--instant] [--ignore-policies] [--detach]",
@@ -159,6 +173,7 @@ static const struct cli_group cli_groups[] = {
 
 static const struct cli_option cli_options[] = {
 	{.name = "--from", .has_value = true, .before = "--image"},
+	{.name = "--bandwidth", .has_value = true},
 	{.name = "--expected"},
 	{.name = "--shorten"},
 	{.name = "--restore-access"},
@@ -177,11 +192,14 @@ static const struct cli_section cli_sections[] = {
 	{0},
 };
 
+static const struct cli_kind cli_kinds[] = {{&backup_target_kind, .added = {"problem"}}, {0}};
+
 static const struct cli_report reports[] = {{"cluster/backups.json", "backup.list"}, {0}};
 
 const struct cli_feature backup_cli[] = {{
 	.groups = cli_groups,
 	.options = cli_options,
 	.sections = cli_sections,
+	.kinds = cli_kinds,
 	.reports = reports,
 }};

@@ -2,8 +2,10 @@
  * The fields of a backup target. */
 #include "features/backup/kinds/backup_target.h"
 #include "base/date.h"
+#include "base/features.h"
 #include "proto/resource/table.h"
 
+#include <errno.h>
 #include <string.h>
 
 static int check_directory(const struct backup_target_spec *t, const struct msgpack_object *root, struct mistake *m)
@@ -48,12 +50,44 @@ static int check_nas(const struct backup_target_spec *t, const struct msgpack_ob
 	return 0;
 }
 
-/* Returns whether `as-of` is absent, or is a valid time on an S3 target. */
+static bool is_bucket(const struct backup_target_spec *t)
+{
+	return strcmp(t->type, "s3") == 0 || strcmp(t->type, "azure") == 0;
+}
+
+/* Returns whether the prefix is empty, or consists of names with a slash between them. */
+static bool has_valid_prefix(const struct backup_target_spec *t)
+{
+	char copy[sizeof t->prefix], *rest = copy;
+
+	memcpy(copy, t->prefix, sizeof copy);
+	while (t->prefix[0] && rest)
+		if (!name_is_valid(strsep(&rest, "/")))
+			return false;
+	return true;
+}
+
+/* Returns whether `as-of` is absent, or is a valid time on an S3 or Azure target. */
 static bool has_valid_time(const struct backup_target_spec *t)
 {
 	usec_t time;
 
-	return !t->as_of[0] || (strcmp(t->type, "s3") == 0 && date_parse_rfc3339(t->as_of, &time) && time > 0);
+	return !t->as_of[0] || (is_bucket(t) && date_parse_rfc3339(t->as_of, &time) && time > 0);
+}
+
+/* Validates the fields whose rules do not follow from the type's address. */
+static int check_options(const struct backup_target_spec *t, const struct msgpack_object *root, struct mistake *m)
+{
+	if (!has_valid_prefix(t))
+		return mistake_set(
+			m, unpack_key(root, "prefix"),
+			"prefix must be a relative path of letters, digits, '.', '_' and '-', such as kedge/shop-13");
+	if (!has_valid_time(t))
+		return mistake_set(m, unpack_key(root, "as-of"),
+				   "as-of requires the type s3 or azure, and a time such as 2026-03-01T14:30:00Z");
+	if (t->rotated && is_bucket(t))
+		return mistake_set(m, unpack_key(root, "rotated"), "only a directory or a NAS can have rotated disks");
+	return 0;
 }
 
 /* Validates that a target has the fields that its type requires, and no fields that the type forbids. */
@@ -65,9 +99,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (strcmp(t->name, BACKUP_TARGET_BUILTIN) == 0)
 		return mistake_set(m, unpack_key(root, "name"),
 				   "this name stands for the snapshot storage inside the cluster; choose another");
-	if (!has_valid_time(t))
-		return mistake_set(m, unpack_key(root, "as-of"),
-				   "as-of requires the type s3, and a time such as 2026-03-01T14:30:00Z");
+	if (check_options(t, root, m) < 0)
+		return -EINVAL;
 	if (strcmp(t->type, "directory") == 0)
 		return check_directory(t, root, m);
 	if (strcmp(t->type, "nfs") == 0 || strcmp(t->type, "smb") == 0)
@@ -99,15 +132,17 @@ static const struct field fields[] = {
 	{"url", "the S3 bucket, the Azure container, nfs://HOST/EXPORT or smb://HOST/SHARE",
 	 URL(url, "https", "http", "nfs", "smb"), .in_specs = true, .is_column = true,
 	 .example = "https://s3.eu-central-1.amazonaws.com/backups"},
-	{"prefix", "a subdirectory of the path, share, bucket or container", NAME(prefix), .in_specs = true,
+	{"prefix", "a subdirectory of the path, share, bucket or container", TEXT(prefix), .in_specs = true,
 	 .counts = COUNTS_NEVER, .example = "shops"},
 	{"region", "the S3 region; us-east-1 if omitted", NAME(region), .in_specs = true, .example = "eu-central-1"},
 	{"account", "the SMB user, the S3 access key ID, or the Azure account; omit it for a SAS token", TEXT(account),
 	 .in_specs = true, .example = "AKIAIOSFODNN7EXAMPLE"},
 	{"secret", "holds the SMB password, the S3 secret key, the Azure account key, or a SAS token", NAME(secret),
 	 .refers_to = "secret", .in_specs = true, .example = "s3-key"},
-	{"as-of", "read an S3 bucket with versions as it was at this time; the target is then read-only", TEXT(as_of),
-	 .in_specs = true, .counts = COUNTS_NEVER, .example = "2026-03-01T14:30:00Z"},
+	{"as-of", "read a bucket or container with versions as it was at this time; the target is then read-only",
+	 TEXT(as_of), .in_specs = true, .counts = COUNTS_NEVER, .example = "2026-03-01T14:30:00Z"},
+	{"rotated", "several disks take turns at this location, and each holds its own points", BOOL(rotated),
+	 .in_specs = true, .level = FEATURE_TARGET_CHANGES},
 	{"key",
 	 "write-only; the output of kedge backup key export, to read existing backups. If omitted, a new target "
 	 "generates a key and an existing target keeps its key",

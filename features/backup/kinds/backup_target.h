@@ -21,6 +21,7 @@ struct backup_target_spec {
 	char account[256];
 	char secret[NAME_BYTES_MAX];
 	char as_of[40];
+	bool rotated;
 	char key[BACKUP_KEY_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;

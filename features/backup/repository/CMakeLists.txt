@@ -11,7 +11,8 @@ kedge_library(repository_format SOURCES crypto.c deltas/object.c format.c index_
 kedge_program(kedge-backup SOURCES backup.c cache.c collect.c deletion.c device.c export.c index.c inputs.c inspect.c
   fetch.c lock.c lookup.c lookup_files.c main.c marks.c open.c points.c prefetch.c protect.c reader.c restore.c spool.c
   state.c supervisor.c target.c target_directory.c
-  nas_bin.c nas_nfs.c nas_smb.c s3_signature.c target_http.c target_nas.c target_versions.c verify.c writer.c
+  nas_bin.c nas_nfs.c nas_smb.c s3_signature.c bucket.c target_azure_secret.c target_http.c target_nas.c
+  target_refusals.c rotation.c transfer.c target_versions.c verify.c writer.c
   copies/catch_up.c copies/copy.c copies/link.c copies/mirror.c copies/reuse.c copies/scrub.c
   deltas/heartbeats.c deltas/receive.c deltas/run.c deltas/send.c
   shadows/digest.c shadows/holder.c shadows/points.c shadows/reader.c shadows/restore.c shadows/transfer.c shadows/verify.c

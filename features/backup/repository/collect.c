@@ -250,7 +250,7 @@ static int remove_files(struct repository *r, const char *directory, const struc
 	return rc;
 }
 
-/* Deletes from a built-in repository whose disks are too full for a deletion list. No list is needed there, because the
+/* Deletes from a repository whose storage is too full for a deletion list. A built-in one needs no list, because the
  * copies refuse a former owner (B14). The next run repacks, and removes the stale index entries, which are ignored
  * until then (B11). */
 static int delete_without_space(struct collection *c, const struct deletions *d, struct err *e)
@@ -265,12 +265,13 @@ static int delete_without_space(struct collection *c, const struct deletions *d,
 	if (rc == 0)
 		rc = shadows_collect(r, e);
 	if (rc == 0)
-		rc = remove_files(r, "data", &d->packs, e);
-	if (rc == 0 && d->snapshots.len + d->packs.len == 0)
+		rc = copies_count() > 0 ? remove_files(r, "data", &d->packs, e)
+					: deletions_run_in_state(r, &d->packs, e);
+	if (rc == 0 && d->snapshots.len + d->packs.len == 0 && copies_count() > 0)
 		return err_set(e, -ENOSPC,
 			       "a node with the snapshots has a full disk; delete old snapshots, or add space");
 	c->sparse.len = c->small.len = 0;
-	r->result.more = true;
+	r->result.more = d->snapshots.len + d->packs.len > 0;
 	return rc;
 }
 
@@ -283,7 +284,7 @@ static int delete_unused(struct collection *c, struct err *e)
 	buf_append(&unused.snapshots, c->deletions.snapshots.data, c->deletions.snapshots.len);
 	buf_append(&unused.packs, c->deletions.packs.data, c->deletions.packs.len);
 	rc = c->r->lock.is_held ? deletions_run(c->r, &c->deletions, true, e) : -ENOSPC;
-	if (rc == -ENOSPC && copies_count() > 0)
+	if (rc == -ENOSPC && (copies_count() > 0 || c->r->location.lists_in_state))
 		rc = delete_without_space(c, &unused, e);
 	else if (rc == 0)
 		rc = shadows_collect(c->r, e);

@@ -2,15 +2,20 @@
  * Deletes files from a repository in a crash-safe order (B12).
  *
  * The replacement packs and index files are uploaded first, then a list of the files to delete. The list's ID is
- * committed to the state, and only then are the files deleted. After a crash, the next owner finishes the list. */
+ * committed to the state, and only then are the files deleted. After a crash, the next owner finishes the list.
+ * If the target is too full for a list, the state itself names one pack at a time. */
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
 #include <jansson.h>
+#include <stdio.h>
 #include <string.h>
 
 #define SPARE_SEC        (7 * 86400) /* how long the uploads of an unfinished backup are kept */
 #define SMALL_FILE_BLOBS 10000       /* index files with fewer blobs are merged */
+
+/* In the state's `deletions`, this precedes the name of one pack in base64, instead of the ID of a list. */
+static constexpr char ONE_PACK = '+';
 
 static bool spares_nothing;
 
@@ -223,6 +228,20 @@ static int replace_list(struct repository *r, const json_t *list, struct err *e)
 	return rc;
 }
 
+/* Deletes the one pack that the committed state names. */
+static int delete_named_pack(struct repository *r, struct err *e)
+{
+	struct buf name = {0};
+	int rc = base64_parse(r->state.deletions + 1, &name) && name.len == sizeof(struct id)
+			 ? target_remove(&r->target, target_name("data", ITEMS(struct id, &name)).text, e)
+			 : err_set(e, -EINVAL, "the repository's state has an invalid deletion");
+
+	buf_free(&name);
+	if (rc == 0)
+		r->state.deletions[0] = '\0';
+	return rc;
+}
+
 /* Reads the deletion list that the state names, and completes it. */
 static int finish_list(struct repository *r, struct err *e)
 {
@@ -253,7 +272,7 @@ int deletions_resume(struct repository *r, struct err *e)
 	int rc = state_commit(r, NULL, e);
 
 	if (rc == 0)
-		rc = finish_list(r, e);
+		rc = r->state.deletions[0] == ONE_PACK ? delete_named_pack(r, e) : finish_list(r, e);
 	if (rc == 0)
 		rc = index_load(r, e);
 	return rc < 0 ? rc : state_commit(r, NULL, e);
@@ -303,6 +322,27 @@ static int commit_list(struct repository *r, const struct deletions *d, struct e
 	json_decref(list);
 	buf_free(&json);
 	return rc;
+}
+
+int deletions_run_in_state(struct repository *r, const struct buf *packs, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct id, packs); i++) {
+		struct buf name = {0};
+
+		base64_append(ITEMS(struct id, packs) + i, sizeof(struct id), &name);
+		(void)snprintf(r->state.deletions, sizeof r->state.deletions, "%c%s", ONE_PACK,
+			       (const char *)name.data);
+		buf_free(&name);
+		rc = state_commit(r, nullptr, e);
+		if (rc == 0)
+			rc = delete_named_pack(r, e);
+	}
+	if (rc < 0 || packs->len == 0)
+		return rc;
+	count_freed(r, packs);
+	return state_commit(r, nullptr, e);
 }
 
 void deletions_free(struct deletions *d)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The operations that inspect a target, a repository or a restore point: LIST, SHOW, BROWSE, FIND and PROBE. */
+#include "features/backup/repository/bucket.h"
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
@@ -131,6 +132,13 @@ static int probe_listing(struct repository *r, const struct id *first, struct er
 	return rc < 0 ? rc : removed;
 }
 
+/* Returns whether the probe is part of a test of a bucket. A standby's trial has no use for the bucket's rules. */
+static bool inspects_bucket(const struct repository *r)
+{
+	return (r->location.target == REPOSITORY_S3 || r->location.target == REPOSITORY_AZURE) &&
+	       (r->request.point[0] || r->request.previous[0]);
+}
+
 /* Writes, reads, lists and deletes a test file. On success, @ret_deleted is the name of that file. */
 static int probe_writable(struct repository *r, struct target_name *ret_deleted, struct err *e)
 {
@@ -156,7 +164,10 @@ static int probe_writable(struct repository *r, struct target_name *ret_deleted,
 	if (rc == 0 && r->request.point[0])
 		rc = inputs_receive((struct repository_ready){0}, &(struct inputs){0}, e);
 	*ret_deleted = target_name("locks", &id);
-	removed = target_remove(&r->target, ret_deleted->text, rc == 0 ? e : NULL);
+	if (rc == 0 && inspects_bucket(r))
+		removed = bucket_inspect_and_remove(&r->target, ret_deleted->text, &r->result.space.bucket, e);
+	else
+		removed = target_remove(&r->target, ret_deleted->text, rc == 0 ? e : NULL);
 	buf_free(&seen);
 	return rc < 0 ? rc : removed;
 }
@@ -191,7 +202,7 @@ int find_run(struct repository *r, struct err *e)
 	struct buf keys = {0};
 	int rc = target_list(&r->target, "keys", &keys, e);
 
-	if (rc == 0 && keys.len == 0)
+	if (rc == 0 && keys.len == 0 && !r->location.is_rotated)
 		rc = err_set(e, -ENOENT, "the existing backups are missing; mount the same storage on every node");
 	buf_free(&keys);
 	return rc;

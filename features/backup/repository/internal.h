@@ -270,6 +270,8 @@ struct deletions {
 /* Deletes the files in @d: rewrites the index without the dropped packs, commits the state with a deletion list, and
  * then deletes the files. With @tidies, also merges small and redundant index files. Frees the arrays of @d. */
 [[nodiscard]] int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e);
+/* Deletes the unused @packs without uploading anything: each one is committed to the state, and then deleted. */
+[[nodiscard]] int deletions_run_in_state(struct repository *r, const struct buf *packs, struct err *e);
 /* Finishes the deletion list that an earlier run committed, and loads the index again. */
 [[nodiscard]] int deletions_resume(struct repository *r, struct err *e);
 /* Copies the intact blobs out of the packs that the cache knows to be damaged, and deletes those packs and any damaged

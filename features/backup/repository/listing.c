@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Parses the XML of S3's ListObjectsV2 and ListObjectVersions, and of Azure's List Blobs. An unexpected response is an
- * error, and is never taken for an empty listing (B13). */
+ * Parses the XML that S3 and Azure send: listings of files, of versions and of lifecycle rules, and errors. An
+ * unexpected response is an error, and is never taken for an empty listing (B13). */
 #include "features/backup/repository/target.h"
 #include "base/date.h"
 
@@ -126,11 +126,48 @@ static bool add_version(const xmlNode *node, const char *prefix, bool is_directo
 	return true;
 }
 
-int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants_directories,
-			   struct version_marker *marker, struct buf *ret)
+/* Appends the blob, version or directory @node of Azure to @ret. Returns false if @node is invalid. A version's ID is
+ * the time at which it was written. */
+static bool add_azure_version(const xmlNode *node, const char *prefix, bool is_directory, struct buf *ret)
 {
-	xmlDoc *document = parse(xml);
-	const xmlNode *root = document ? xmlDocGetRootElement(document) : NULL;
+	const xmlNode *properties = child(node, "Properties");
+	const char *name = text(node, "Name"), *id = text(node, "VersionId");
+	struct target_version v = {.bytes = strtoull(text(properties, "Content-Length"), NULL, 10),
+				   .position = SIZE_MAX - ret->len};
+
+	if (strncmp(name, prefix, strlen(prefix)) != 0 || strlen(name) - strlen(prefix) >= sizeof v.name.text ||
+	    text(node, "Snapshot")[0])
+		return true;
+	text_fit(v.name.text, sizeof v.name.text, name + strlen(prefix));
+	if (is_directory) {
+		v.name.text[strcspn(v.name.text, "/")] = '\0';
+	} else {
+		v.time = date_parse(text(properties, "Last-Modified"), DATE_RFC5322 " GMT");
+		if (id[0] ? !date_parse_rfc3339(id, &v.time) : v.time == 0)
+			return false;
+		v.id = strdup(id);
+		CHECK(v.id != NULL);
+	}
+	buf_append(ret, &v, sizeof v);
+	return true;
+}
+
+static bool add_azure_versions(const xmlNode *root, const char *prefix, bool wants_directories,
+			       struct version_marker *marker, struct buf *ret)
+{
+	bool is_valid = is_complete(root, &azure) && strlen(text(root, azure.next)) < sizeof marker->key;
+
+	for (const xmlNode *node = is_valid ? child(root, "Blobs")->children : NULL; node && is_valid;
+	     node = node->next)
+		if (is_named(node, wants_directories ? azure.directory : azure.file))
+			is_valid = add_azure_version(node, prefix, wants_directories, ret);
+	text_fit(marker->key, sizeof marker->key, text(root, azure.next));
+	return is_valid;
+}
+
+static bool add_s3_versions(const xmlNode *root, const char *prefix, bool wants_directories,
+			    struct version_marker *marker, struct buf *ret)
+{
 	bool is_last = strcmp(text(root, "IsTruncated"), "false") == 0;
 	bool is_valid = is_named(root, "ListVersionsResult") && (is_last || text(root, "NextKeyMarker")[0]);
 
@@ -140,8 +177,70 @@ int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants
 			is_valid = add_version(node, prefix, wants_directories, ret);
 	text_fit(marker->key, sizeof marker->key, is_last ? "" : text(root, "NextKeyMarker"));
 	text_fit(marker->version, sizeof marker->version, text(root, "NextVersionIdMarker"));
+	return is_valid;
+}
+
+int listing_parse_versions(const struct buf *xml, bool is_azure, const char *prefix, bool wants_directories,
+			   struct version_marker *marker, struct buf *ret)
+{
+	xmlDoc *document = parse(xml);
+	const xmlNode *root = document ? xmlDocGetRootElement(document) : NULL;
+	bool is_valid = (is_azure ? add_azure_versions : add_s3_versions)(root, prefix, wants_directories, marker, ret);
+
 	xmlFreeDoc(document);
 	return is_valid ? 0 : -EBADMSG;
+}
+
+/* Returns whether the lifecycle @rule is enabled, and can match a file below @path. Kedge's files have no tags. */
+static bool is_applicable(const xmlNode *rule, const char *path)
+{
+	const xmlNode *filter = child(rule, "Filter"), *all = child(filter, "And");
+	const char *prefix = text(all, "Prefix")[0]      ? text(all, "Prefix")
+			     : text(filter, "Prefix")[0] ? text(filter, "Prefix")
+							 : text(rule, "Prefix");
+	size_t n = strlen(prefix) < strlen(path) ? strlen(prefix) : strlen(path);
+
+	return strcmp(text(rule, "Status"), "Enabled") == 0 && !text(child(filter, "Tag"), "Key")[0] &&
+	       !text(child(all, "Tag"), "Key")[0] && strncmp(prefix, path, n) == 0;
+}
+
+/* Returns whether the lifecycle @action makes current files unreadable. Glacier Instant Retrieval does not. */
+static bool takes_files_away(const xmlNode *action)
+{
+	const char *class = text(action, "StorageClass");
+
+	if (is_named(action, "Transition"))
+		return strcmp(class, "GLACIER") == 0 || strcmp(class, "DEEP_ARCHIVE") == 0;
+	return is_named(action, "Expiration") && (strtoul(text(action, "Days"), NULL, 10) || text(action, "Date")[0]);
+}
+
+/* Adds the actions of @rule to @ret, in which the earliest ones remain. */
+static void add_rule(const xmlNode *rule, struct bucket_rules *ret)
+{
+	uint32_t days = (uint32_t)strtoul(text(child(rule, "NoncurrentVersionExpiration"), "NoncurrentDays"), NULL, 10);
+
+	if (days && (!ret->versions_days || days < ret->versions_days))
+		ret->versions_days = days;
+	for (const xmlNode *action = rule->children; action; action = action->next) {
+		days = (uint32_t)strtoul(text(action, "Days"), NULL, 10);
+		if (!takes_files_away(action) || (ret->expiry_rule[0] && days >= ret->expiry_days))
+			continue;
+		text_fit(ret->expiry_rule, sizeof ret->expiry_rule, text(rule, "ID")[0] ? text(rule, "ID") : "?");
+		ret->expiry_days = days;
+		ret->archives = is_named(action, "Transition");
+	}
+}
+
+void listing_parse_lifecycle(const struct buf *xml, const char *path, struct bucket_rules *ret)
+{
+	xmlDoc *document = parse(xml);
+	const xmlNode *root = document ? xmlDocGetRootElement(document) : NULL;
+
+	ret->has_read_lifecycle = is_named(root, "LifecycleConfiguration");
+	for (const xmlNode *rule = ret->has_read_lifecycle ? root->children : NULL; rule; rule = rule->next)
+		if (is_named(rule, "Rule") && is_applicable(rule, path))
+			add_rule(rule, ret);
+	xmlFreeDoc(document);
 }
 
 void listing_text(const struct buf *xml, const char *const *path, char *ret, size_t size)

@@ -174,6 +174,16 @@ static int await_readers(struct repository *r, struct err *e)
 	return rc;
 }
 
+/* Returns whether the operation goes on if the target is too full for its lock. It then only deletes (B12, B14). */
+static bool may_delete_without_lock(const struct repository *r)
+{
+	bool is_builtin = r->location.target == REPOSITORY_COPIES;
+
+	if (r->request.operation == REPOSITORY_COLLECT)
+		return is_builtin || r->location.lists_in_state;
+	return r->request.operation == REPOSITORY_DESTROY && !is_builtin;
+}
+
 int lock_acquire(struct repository *r, bool is_exclusive, struct err *e)
 {
 	int rc;
@@ -185,8 +195,8 @@ int lock_acquire(struct repository *r, bool is_exclusive, struct err *e)
 	(void)pthread_mutex_unlock(&r->lock.mutex);
 	if (!r->is_owner)
 		return 0;
-	if (rc == -ENOSPC && r->location.target == REPOSITORY_COPIES && r->request.operation == REPOSITORY_COLLECT)
-		rc = 0; /* a prune of a full built-in repository runs without a lock, and only deletes (B14) */
+	if (rc == -ENOSPC && may_delete_without_lock(r))
+		rc = 0;
 	return rc < 0 ? rc : await_readers(r, e);
 }
 

@@ -4,6 +4,7 @@
 #include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/deltas/deltas.h"
 #include "features/backup/repository/internal.h"
+#include "features/backup/repository/transfer.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,6 +19,12 @@
 #define NICENESS     10
 #define PATIENCE_SEC 60
 #define CACHE_TRIES  3
+
+/* Runs IDENTIFY, for which opening the repository is all that there is to do. */
+static int identify_run(struct repository *, struct err *)
+{
+	return 0;
+}
 
 /* For each operation: its function, whether it runs as the owner, and whether repository_open() is called first. */
 static const struct operation {
@@ -48,6 +55,10 @@ static const struct operation {
 	{REPOSITORY_FETCH_ABSENT, fetch_absent_run, false, true},
 	{REPOSITORY_FETCH_WANTED, fetch_wanted_run, false, true},
 	{REPOSITORY_FIND, find_run, false, false},
+	{REPOSITORY_IDENTIFY, identify_run, false, true},
+	{REPOSITORY_LABEL, label_run, false, false},
+	{REPOSITORY_SEND, send_run, false, true},
+	{REPOSITORY_RECEIVE, receive_run, false, false},
 };
 
 /* Changes into the directory @path, and gives it to TARGET_USER. With @locks, takes a shared lock until the process
@@ -84,15 +95,16 @@ static int enter_cache(const char *path, bool locks, struct err *e)
 	return rc < 0 ? err_set(e, -EIO, "cannot use the cache directory %s: %s", path, strerror(-rc)) : 0;
 }
 
-/* Opens the request's target. Only a first backup, a probe and ANNOUNCE may create its path. A probe uses the
- * subdirectory ".probe". */
+/* Opens the request's target. Only a first backup, a probe, LABEL, RECEIVE and ANNOUNCE may create its path. A probe
+ * uses the subdirectory ".probe". */
 static int open_target(struct repository *r, struct err *e)
 {
 	struct repository_location *l = &r->location;
 	usec_t patience = (r->request.patience_sec ? r->request.patience_sec : PATIENCE_SEC) * USEC_PER_SEC;
 	bool is_probe = r->request.operation == REPOSITORY_PROBE;
-	bool is_first =
-		r->request.operation == REPOSITORY_BACKUP && (!r->state.repository[0] || r->state.config.len > 0);
+	bool is_first = r->request.operation == REPOSITORY_RECEIVE || r->request.operation == REPOSITORY_LABEL ||
+			(r->request.operation == REPOSITORY_BACKUP &&
+			 (!r->state.repository[0] || r->state.config.len > 0 || l->is_prepared));
 	size_t n = strlen(l->path);
 
 	if (l->target == REPOSITORY_COPIES)

@@ -3,6 +3,7 @@
  * hash. */
 #include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/lookup.h"
+#include "features/backup/repository/transfer.h"
 
 #include <errno.h>
 #include <jansson.h>
@@ -92,16 +93,13 @@ static json_t *unseal_json(const struct key *key, const struct buf *sealed)
 	return json;
 }
 
-/* Generates a master key and a repository ID, and puts the key file and `config` of a new repository into @s. */
-static void generate_key_and_config(const char *password, struct state *s)
+/* Appends a key file to @ret, which gives the @master key to whoever has @password. */
+static void print_key_file(const char *password, struct key master, struct buf *ret)
 {
 	struct buf salt = {0}, sealed = {0};
-	struct key master, derived;
+	struct key derived;
 	char now[32];
-	struct id id;
 
-	random_bytes(&master, sizeof master);
-	random_bytes(&id, sizeof id);
 	random_bytes(buf_reserve(&salt, SALT_BYTES), SALT_BYTES);
 	salt.len = SALT_BYTES;
 	CHECK(key_derive(password, &salt, SCRYPT_N, SCRYPT_R, SCRYPT_P, &derived) == 0);
@@ -114,14 +112,25 @@ static void generate_key_and_config(const char *password, struct state *s)
 	document_print(json_pack("{ss ss ss ss si si si so so}", "created", now, "username", "kedge", "hostname",
 				 "kedge", "kdf", "scrypt", "N", SCRYPT_N, "r", SCRYPT_R, "p", SCRYPT_P, "salt",
 				 base64_json(salt.data, salt.len), "data", base64_json(sealed.data, sealed.len)),
-		       &s->key);
+		       ret);
+	buf_free(&salt);
+	buf_free(&sealed);
+}
+
+/* Generates a master key and a repository ID, and puts the key file and `config` of a new repository into @s. */
+static void generate_key_and_config(const char *password, struct state *s)
+{
+	struct key master;
+	struct id id;
+
+	random_bytes(&master, sizeof master);
+	random_bytes(&id, sizeof id);
+	print_key_file(password, master, &s->key);
 	memcpy(s->repository, id_format(&id).text, sizeof s->repository);
 	seal_json(&master,
 		  json_pack("{si ss ss}", "version", FORMAT_VERSION, "id", s->repository, "chunker_polynomial",
 			    CHUNKER_POLYNOMIAL),
 		  &s->config);
-	buf_free(&salt);
-	buf_free(&sealed);
 }
 
 /* Uploads the committed key file and `config`, and then commits the state without them. */
@@ -155,7 +164,9 @@ static int create(struct repository *r, struct err *e)
 		return err_set(e, -EINVAL, "a repository's key needs at least %d random characters",
 			       REPOSITORY_PASSWORD_BYTES_MIN);
 	generate_key_and_config(r->location.password, &r->state);
-	rc = state_commit(r, NULL, e);
+	rc = rotation_adopt_points(r, e);
+	if (rc == 0)
+		rc = state_commit(r, NULL, e);
 	return rc < 0 ? rc : write_first_files(r, e);
 }
 
@@ -233,6 +244,29 @@ static int find_key(struct repository *r, struct err *e)
 		       r->location.url, r->location.path);
 }
 
+int repository_install(struct repository *r, const struct key *key, const struct buf *config, struct err *e)
+{
+	struct buf found = {0}, keys = {0};
+	int rc = target_get(&r->target, "config", 0, 0, &found, e);
+	bool has_config = rc == 0;
+	bool is_other = has_config && (found.len != config->len || memcmp(found.data, config->data, found.len) != 0);
+
+	if (rc == 0 || rc == -ENOENT)
+		rc = target_list(&r->target, "keys", &keys, e);
+	if (rc == 0 && !is_other && keys.len > 0) {
+		rc = find_key(r, e);
+		is_other = rc == 0 && memcmp(&r->key, key, sizeof *key) != 0;
+	} else if (rc == 0 && !is_other) {
+		print_key_file(r->location.password, *key, &keys);
+		rc = repository_put(r, "keys", &keys, e);
+	}
+	buf_free(&found);
+	buf_free(&keys);
+	if (rc == 0 && is_other)
+		return err_set(e, -EINVAL, "%s/%s holds another repository", r->location.url, r->location.path);
+	return rc < 0 || has_config ? rc : target_put(&r->target, "config", config, e);
+}
+
 /* Decrypts `config`, checks its version, and checks its ID against the state. An empty state adopts the ID. */
 static int check_config(struct repository *r, const struct buf *sealed, struct err *e)
 {
@@ -247,9 +281,12 @@ static int check_config(struct repository *r, const struct buf *sealed, struct e
 	if (version != FORMAT_VERSION)
 		return err_set(e, -EINVAL, "the repository has format version %u, not %d", (unsigned)version,
 			       FORMAT_VERSION);
-	if (r->state.repository[0] && strcmp(r->state.repository, id_format(&id).text) != 0)
-		return err_set(e, -ENOENT, "%s/%s holds another repository than before; is the right storage mounted?",
-			       r->location.url, r->location.path);
+	if (r->state.repository[0] && strcmp(r->state.repository, id_format(&id).text) != 0 && !rotation_forget_disk(r))
+		return err_set(
+			e, -ENOENT,
+			"%s holds another repository than before; check what is mounted, and then set rotated=true "
+			"or run `kedge backup-target reset %s`",
+			r->location.url, r->location.name);
 	memcpy(r->state.repository, id_format(&id).text, sizeof r->state.repository);
 	return 0;
 }
@@ -268,6 +305,7 @@ static int resume_creation(struct repository *r, struct buf *found, struct err *
 	buf_free(&s->key);
 	buf_free(&s->config);
 	s->repository[0] = '\0';
+	(void)rotation_forget_disk(r);
 	return 0;
 }
 
@@ -285,6 +323,9 @@ static int explain_absence(struct repository *r, struct err *e)
 	if (has_points)
 		return err_set(e, -EBADMSG, "the repository %s/%s has lost its file 'config'", r->location.url,
 			       r->location.path);
+	if (r->request.operation == REPOSITORY_BACKUP && r->location.name[0])
+		return err_set(e, -ENOENT, "%s lacks these backups; " REPOSITORY_RESET_REMEDY, r->location.url,
+			       r->location.name);
 	return err_set(e, -ENOENT, "there is no repository at %s/%s; is its storage mounted?", r->location.url,
 		       r->location.path);
 }
@@ -296,7 +337,8 @@ static int read_config(struct repository *r, struct buf *ret, struct err *e)
 
 	if (rc == 0)
 		rc = target_get(&r->target, "config", 0, 0, ret, e);
-	if (rc == -ENOENT && !r->state.repository[0] && r->request.operation == REPOSITORY_BACKUP) {
+	if (rc == -ENOENT && r->request.operation == REPOSITORY_BACKUP &&
+	    (!r->state.repository[0] || (r->location.is_prepared && rotation_forget_disk(r)))) {
 		rc = create(r, e);
 		if (rc == 0)
 			rc = target_get(&r->target, "config", 0, 0, ret, e);
@@ -318,11 +360,26 @@ int repository_open(struct repository *r, struct err *e)
 		rc = copies_read_config(&r->key, &config, e);
 	if (rc == 0)
 		rc = check_config(r, &config, e);
+	if (rc == 0)
+		rc = rotation_check_newest(r, e);
 	buf_free(&config);
 	/* DELTAS runs indefinitely, so it opens no cache, which it would keep locked. */
 	if (rc < 0 || r->request.operation == REPOSITORY_DELTAS)
 		return rc;
 	return cache_open(r->state.repository, &r->cache, e);
+}
+
+/* Publishes the point that an earlier run has committed. If the target is too full for that, a prune drops the point,
+ * which has never counted, because it could otherwise free no space. */
+static int finish_point(struct repository *r, struct err *e)
+{
+	int rc = points_publish(r, e);
+
+	if (rc != -ENOSPC || r->request.operation != REPOSITORY_COLLECT || r->location.target == REPOSITORY_COPIES)
+		return rc;
+	state_drop_newest(&r->state);
+	buf_free(&r->state.snapshot);
+	return state_commit(r, nullptr, e);
 }
 
 /* Loads the points before the index. A point is written after its index files, so the index then covers every loaded
@@ -333,11 +390,13 @@ int repository_load(struct repository *r, bool is_exclusive, struct err *e)
 
 	if (rc == 0)
 		rc = points_load(r, e);
+	if (rc == 0)
+		rc = rotation_adopt_points(r, e);
 	if (rc == 0 && !lookup_open(r))
 		rc = index_open(r, e);
 	if (rc == 0 && r->is_owner && r->state.deletions[0])
 		rc = deletions_resume(r, e);
 	if (rc == 0 && r->is_owner && index_needs_recovery(r))
 		rc = index_write(r, 0, e);
-	return rc == 0 && r->is_owner && r->state.snapshot.len > 0 ? points_publish(r, e) : rc;
+	return rc == 0 && r->is_owner && r->state.snapshot.len > 0 ? finish_point(r, e) : rc;
 }

@@ -3,46 +3,21 @@
  * but a new restore point also depends on old files, whose locks would expire too early.
  *
  * `config` is extended last. So the lock of `config` is the first to expire, and shows when to extend again. */
+#include "features/backup/repository/bucket.h"
 #include "features/backup/repository/lookup.h"
 
-#include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define DAY            (86400 * USEC_PER_SEC)
-#define DAYS_MAX       36500
 #define RENEWALS       10 /* extensions per retention period; each costs one request per file */
 #define SECONDS_LENGTH 19 /* the length of a time such as "2026-03-01T14:30:00" */
 
 struct protection {
 	struct target *target;
-	char mode[16], until[32];
+	struct bucket_rules rules;
+	char until[32];
 	struct buf request, response;
 };
-
-/* Returns the bucket's default retention in @unit, "Days" or "Years", from the response @xml, or 0. */
-static uint64_t default_number(const struct buf *xml, const char *unit)
-{
-	char text[8];
-
-	listing_text(xml, (const char *const[]){"Rule", "DefaultRetention", unit, NULL}, text, sizeof text);
-	return strtoull(text, NULL, 10);
-}
-
-/* Returns the bucket's default retention in days, or 0 if it has none, and sets p->mode. Servers reject the query in
- * many ways if the bucket has no Object Lock, so of the failed requests only an outage is an error. */
-static int read_default(struct protection *p, struct err *e)
-{
-	int rc = target_subresource(p->target, NULL, "object-lock", NULL, &p->response, e);
-	uint64_t days;
-
-	if (rc < 0)
-		return rc == -EAGAIN ? rc : 0;
-	listing_text(&p->response, (const char *const[]){"Rule", "DefaultRetention", "Mode", NULL}, p->mode,
-		     sizeof p->mode);
-	days = default_number(&p->response, "Days") + 365 * default_number(&p->response, "Years");
-	return days > DAYS_MAX ? err_set(e, -EIO, "the bucket has an invalid default retention") : (int)days;
-}
 
 /* Returns whether the file @name is locked at least until the time @until. */
 static bool is_locked(struct protection *p, const char *name, const char *until)
@@ -74,7 +49,7 @@ static int extend_all(struct protection *p, struct err *e)
 	buf_printf(&p->request,
 		   "<Retention xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"
 		   "<Mode>%s</Mode><RetainUntilDate>%.*sZ</RetainUntilDate></Retention>",
-		   p->mode, SECONDS_LENGTH, p->until);
+		   p->rules.lock_mode, SECONDS_LENGTH, p->until);
 	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(directories); i++) {
 		rc = target_list(p->target, directories[i], &files, e);
 		for (size_t k = 0; rc == 0 && k < COUNT(struct target_file, &files); k++)
@@ -88,10 +63,10 @@ static int extend_all(struct protection *p, struct err *e)
 int protect_run(struct repository *r, struct err *e)
 {
 	struct protection p = {.target = &r->target};
-	int rc = r->location.target == REPOSITORY_S3 ? read_default(&p, e) : 0;
+	int rc = r->location.target == REPOSITORY_S3 ? bucket_read_lock(&r->target, &p.rules, e) : 0;
 
-	if (rc > 0) {
-		usec_t period = (usec_t)rc * DAY, end = clock_wall() + period;
+	if (rc == 0 && p.rules.lock_days) {
+		usec_t period = p.rules.lock_days * DAY, end = clock_wall() + period;
 		char enough[32];
 
 		clock_format(end, p.until, sizeof p.until);

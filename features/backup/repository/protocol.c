@@ -23,7 +23,8 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
 #define T struct repository_location
 TYPE(repository_location, REPOSITORY_LOCATION, F(U32, target), F(STR, url), F(STR, path), F(STR, region),
      F(STR, account), F(STR, secret), F(STR, password), F(BIN, ca), F(STR, proxy), F(STR, no_proxy), F(U32, copies),
-     F(U64, as_of), F(BOOL, is_awaited));
+     F(U64, as_of), F(BOOL, is_awaited), F(STR, name), F(STR, cluster), F(BOOL, is_rotated), F(BOOL, is_prepared),
+     F(STR, newest), F(BOOL, lists_in_state));
 #undef T
 
 #define T struct repository_copy
@@ -79,11 +80,16 @@ TYPE(repository_commit, REPOSITORY_COMMIT, F(U64, revision), F(BIN, state), F(ST
 TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 #undef T
 
-#define T struct repository_result
+#define T              struct repository_result
+#define B(kind, field) F(kind, space.bucket.field)
+#define BUCKET_FIELDS                                                                                                \
+	B(BOOL, is_known), B(BOOL, has_read_lifecycle), B(STR, expiry_rule), B(U32, expiry_days), B(BOOL, archives), \
+		B(BOOL, has_versions), B(U32, versions_days), B(BOOL, can_erase_versions), B(BOOL, is_lock_enabled), \
+		B(U32, lock_days), B(STR, lock_mode), B(BOOL, extends_lock), B(U64, credentials_expire)
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
      F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched), F(U64, lost_bytes),
      F(BOOL, has_damage), F(U32, slices), F(U64, space.total_bytes), F(U64, space.free_bytes),
-     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error), F(U32, held));
+     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error), F(U32, held), BUCKET_FIELDS);
 #undef T
 
 const char *const repository_keep_names[REPOSITORY_KEEP_RULES] = {"last",   "hourly",  "daily",

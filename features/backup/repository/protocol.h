@@ -40,7 +40,10 @@
 /* The directory in each copy that holds reflinked disk snapshots (B18). */
 #define REPOSITORY_SHADOWS "shadows"
 /* An empty file in a new copy, which keeps kedged from erasing the copy after an interrupted transfer (B25). */
-#define REPOSITORY_UNFINISHED   "unfinished"
+#define REPOSITORY_UNFINISHED "unfinished"
+/* The remedy for storage that lacks its backups. It takes the target's name. */
+#define REPOSITORY_RESET_REMEDY \
+	"check that the right storage is mounted; to start afresh on it, run `kedge backup-target reset %s`"
 #define REPOSITORY_HANG_TIMEOUT (120 * USEC_PER_SEC)
 #define HEARTBEAT_RING          32 /* heartbeats rotate through this many file names */
 #define HEARTBEAT_BYTES_MAX     (1u << 20)
@@ -83,6 +86,12 @@ enum repository_operation {
 	REPOSITORY_FETCH_WANTED, /* fills only the blocks that clients wait for, until no block is absent */
 	/* FIND needs no password. */
 	REPOSITORY_FIND, /* fails unless `path` has a repository */
+	/* IDENTIFY and LABEL take no lock. */
+	REPOSITORY_IDENTIFY, /* fails with REPOSITORY_NOT_FOUND unless `path` has the repository of the state */
+	REPOSITORY_LABEL,    /* writes a small file to `path`, so that a blank disk differs from a missing one (B31) */
+	/* SEND and RECEIVE run as a pair, and `start` carries the socket between them (B30). */
+	REPOSITORY_SEND,    /* sends the repository's files */
+	REPOSITORY_RECEIVE, /* stores those that `path` lacks, and a key file for `password` */
 };
 
 /* A retention policy. It keeps the `last` newest restore points, and the newest point in each of the given numbers of
@@ -179,8 +188,14 @@ struct repository_location {
 	 * `url` is then this node's directory of copies, and `path` is the VM's UUID. The UUID is also the password of
 	 * repositories that were created without encryption at rest. */
 	uint32_t copies;
-	uint64_t as_of;  /* S3: read-only access to the object versions that were current at this time; 0: now */
+	uint64_t as_of;  /* read-only access to the object versions that were current at this time; 0: now */
 	bool is_awaited; /* a user is waiting, so a refused connection is not retried */
+	char name[NAME_BYTES_MAX], cluster[NAME_BYTES_MAX]; /* the target's name, and this cluster's ID */
+	/* The disks behind `url` are exchanged in turn, so the state follows the disk that is attached (B31). `newest`
+	 * is the newest point of the state, and `is_prepared` means that the disk has backups of this cluster. */
+	bool is_rotated, is_prepared;
+	char newest[REPOSITORY_ID_BYTES];
+	bool lists_in_state; /* a prune of a full target may keep its deletion list in the state (B12) */
 };
 
 /* One copy of a built-in repository: a directory with all its files (B14). For a copy on another node, the message
@@ -379,6 +394,24 @@ enum repository_outcome {
 	REPOSITORY_DAMAGED,    /* data is damaged; or COLLECT suspects damage, and has deleted nothing (B13) */
 	REPOSITORY_NEEDS_FULL, /* BACKUP: a view has no usable base, or shadows differ; retry with full views */
 	REPOSITORY_NO_COPY,    /* a node has confirmed that it lacks its copy of a built-in repository */
+	REPOSITORY_ABANDONED,  /* SEND, RECEIVE: the other process has ended, and its result has the cause */
+};
+
+/* What an S3 bucket or an Azure container does with Kedge's files, as found by PROBE. */
+struct bucket_rules {
+	bool is_known;                    /* the target is a bucket, and was inspected */
+	bool has_read_lifecycle;          /* otherwise only a rule that covers the test file is known */
+	char expiry_rule[NAME_BYTES_MAX]; /* the ID of a lifecycle rule that deletes or archives current files, or "" */
+	uint32_t expiry_days;             /* the age at which it does; 0: on a date */
+	bool archives;                    /* that rule moves them to a class that cannot be read */
+	bool has_versions;                /* deleted and overwritten files remain as versions */
+	uint32_t versions_days;           /* after which a lifecycle rule deletes those; 0: no such rule is known */
+	bool can_erase_versions;          /* the credentials have deleted the version of the test file */
+	bool is_lock_enabled;             /* the bucket has Object Lock, with or without a default retention */
+	uint32_t lock_days;               /* for how long a new file is locked; 0: it is not */
+	char lock_mode[16];
+	bool extends_lock;           /* the default retention is readable, so PROTECT extends the locks */
+	uint64_t credentials_expire; /* the end of a SAS token; 0: unknown */
 };
 
 /* The target's space and recycle bin, as found by PROBE. Also set if the probe failed because the target is full. */
@@ -386,6 +419,7 @@ struct repository_space {
 	uint64_t total_bytes, free_bytes; /* a total of 0: the target does not report its size */
 	char recycle_bin[NAME_BYTES_MAX]; /* the top-level directory in which the share keeps deleted files, or "" */
 	bool is_bin_unproven; /* the bin may be unused: it is unreadable, or no file could be deleted as a test */
+	struct bucket_rules bucket;
 };
 
 struct repository_result {

@@ -43,6 +43,7 @@ static const struct {
 	{-EBADMSG, REPOSITORY_DAMAGED},
 	{-ENODATA, REPOSITORY_NEEDS_FULL},
 	{-ENOMEDIUM, REPOSITORY_NO_COPY},
+	{-ENOLINK, REPOSITORY_ABANDONED},
 };
 
 static int send_message(const struct message_type *type, const void *message, int fd, bool waits)

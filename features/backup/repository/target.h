@@ -105,13 +105,34 @@ int target_remove(struct target *t, const char *name, struct err *e);
 [[nodiscard]] int target_subresource(struct target *t, const char *name, const char *subresource,
 				     const struct buf *body, struct buf *ret, struct err *e);
 
-/* A version of an S3 object, or a delete marker. */
+/* What the headers of a response say about an object. A missing header is "". */
+struct target_headers {
+	char version[256], expiration[256], lock_mode[16], locked_until[40];
+};
+
+/* S3 and Azure: downloads the small file @name, and returns only its headers. Makes one attempt. */
+[[nodiscard]] int target_read_headers(struct target *t, const char *name, struct target_headers *ret, struct err *e);
+/* S3 and Azure: deletes one @version of the file @name for good. Makes one attempt. */
+[[nodiscard]] int target_remove_version(struct target *t, const char *name, const char *version, struct err *e);
+
+/* Sets @e to the cause and the remedy of the HTTP error @status, whose response is @body, and returns its error code.
+ * @is_about_file is false if the request addressed the bucket. */
+int target_explain_refusal(const struct repository_location *l, long status, const struct buf *body, bool is_about_file,
+			   struct err *e);
+
+/* Returns -EINVAL, and names the mistake, unless the secret of @l is an account key or a SAS token, as its `account`
+ * requires. So nothing but a SAS token becomes part of a URL. */
+[[nodiscard]] int azure_check_secret(const struct repository_location *l, struct err *e);
+/* Returns when the SAS token of @l expires, or 0 if that is unknown or @l has no such token. */
+usec_t azure_token_expiry(const struct repository_location *l);
+
+/* A version of an object, or an S3 delete marker. */
 struct target_version {
 	struct target_name name; /* relative to the listed prefix */
-	char *id;                /* the version ID, allocated; NULL for a delete marker or a directory */
+	char *id; /* the version ID, allocated; NULL for a delete marker or a directory; "": the blob has no versions */
 	usec_t time;
 	uint64_t bytes;
-	size_t position; /* the order in the listing, which has the newer versions of an object first */
+	size_t position; /* among the versions of an object with the same time, the newer ones have lower values */
 };
 
 /* The position at which a listing of versions continues. `key` is empty before the first page and after the last. */
@@ -119,20 +140,21 @@ struct version_marker {
 	char key[PATH_BYTES_MAX + 1], version[PATH_BYTES_MAX + 1];
 };
 
-/* Parses one page of ListObjectVersions. Appends its versions, or its directories, to @ret as struct target_version,
- * and advances @marker. -EBADMSG: the page is invalid. */
-[[nodiscard]] int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants_directories,
-					 struct version_marker *marker, struct buf *ret);
+/* Parses one page of S3's or Azure's listing of versions. Appends its versions, or its directories, to @ret as struct
+ * target_version, and advances @marker. -EBADMSG: the page is invalid. */
+[[nodiscard]] int listing_parse_versions(const struct buf *xml, bool is_azure, const char *prefix,
+					 bool wants_directories, struct version_marker *marker, struct buf *ret);
 
-/* S3 only: requests the next page of versions below the target's path, and parses it with listing_parse_versions().
- * Makes one attempt. */
+/* S3 and Azure: requests the next page of versions below the target's path, and parses it with
+ * listing_parse_versions(). Makes one attempt. */
 [[nodiscard]] int target_list_versions(struct target *t, bool wants_directories, struct version_marker *marker,
 				       struct buf *ret, struct err *e);
-/* S3 only: downloads a range of one @version of an object, and appends it to @ret. Makes one attempt. */
+/* S3 and Azure: downloads a range of one @version of an object, and appends it to @ret. A soft-deleted version is
+ * undeleted first. Makes one attempt. */
 [[nodiscard]] int target_get_version(struct target *t, const struct target_version *version, uint64_t offset,
 				     size_t length, struct buf *ret, struct err *e);
 
-/* The read-only driver for an S3 bucket as it was at the time `as_of`. */
+/* The read-only driver for a bucket or container as it was at the time `as_of`. */
 extern const struct target_driver target_versions_driver;
 
 struct target_file {
@@ -154,6 +176,9 @@ const struct target_file *target_find(const struct buf *files, const struct id *
 /* Copies the text of an XML element to @ret, or "" if the element is missing. @path is a NULL-terminated list of
  * element names below the root. */
 void listing_text(const struct buf *xml, const char *const *path, char *ret, size_t size);
+/* Sets the fields of @ret about expiry from the lifecycle configuration @xml of an S3 bucket. Only rules that can match
+ * a file below the directory @path count. */
+void listing_parse_lifecycle(const struct buf *xml, const char *path, struct bucket_rules *ret);
 /* Copies the element `Code` of an XML error response to @ret, or "" if there is none. */
 void listing_error_code(const struct buf *xml, char *ret, size_t size);
 

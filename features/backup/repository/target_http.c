@@ -28,7 +28,7 @@ struct parameter {
 struct request {
 	struct target *target;
 	const char *method, *name; /* if `name` is NULL, the request addresses the bucket */
-	struct parameter query[6]; /* sorted by name, as the signature requires */
+	struct parameter query[7]; /* sorted by name, as the signature requires */
 	size_t n_query;
 	const struct buf *body;
 	uint64_t offset;
@@ -37,7 +37,8 @@ struct request {
 	/* private */
 	CURL *curl;
 	struct curl_slist *headers;
-	long *ret_status; /* receives the HTTP status; may be NULL */
+	long *ret_status;                   /* receives the HTTP status; may be NULL */
+	struct target_headers *ret_headers; /* may be NULL */
 	struct buf failure;
 	size_t uploaded;
 	bool was_challenged; /* the proxy has answered 407 since the upload began */
@@ -173,7 +174,7 @@ static void authorize_azure(struct request *q, const char *path)
 	uint8_t mac[32];
 
 	buf_printf(&text, "%s\n\n\n", q->method);
-	if (q->body)
+	if (q->body && q->body->len > 0)
 		buf_printf(&text, "%zu", q->body->len);
 	buf_printf(&text, "\n\n\n\n\n\n\n\n\n");
 	for (const struct curl_slist *header = q->headers; header; header = header->next)
@@ -198,7 +199,7 @@ static void sign_azure(struct request *q, const char *url)
 	char date[40];
 
 	CHECK(date_format(clock_wall(), DATE_RFC5322 " GMT", date, sizeof date) > 0);
-	if (q->body)
+	if (q->body && q->n_query == 0)
 		add_header(q, "x-ms-blob-type:BlockBlob");
 	add_header(q, "x-ms-date:%s", date);
 	if (q->length)
@@ -300,57 +301,14 @@ static void configure(struct request *q)
 	}
 }
 
-/* Maps HTTP statuses and the server's error codes to a result and a remedy. The first matching row applies. A status of
- * 0 and an empty code match anything. */
-static const struct {
-	long status;
-	const char *code;
-	int rc;
-	const char *remedy;
-} refusals[] = {
-	{0, "Quota", -ENOSPC, "; raise the quota"},
-	{507, "", -ENOSPC, "; free space there, or enlarge it"},
-	{0, "RequestTimeTooSkewed", -EIO, "; correct this node's clock"},
-	{400, "RequestTimeout", -EAGAIN, ""},
-	{400, "IncompleteBody", -EAGAIN, ""},
-	{400, "SHA256Mismatch", -EAGAIN, ""},
-	{400, "BadDigest", -EAGAIN, ""},
-	{400, "Authorization", -EACCES, "; check the target's region and credentials"},
-	{401, "", -EACCES, "; check the target's credentials"},
-	{403, "", -EACCES, "; check the target's credentials and permissions"},
-	{404, "NoSuchBucket", -EINVAL, "; create the bucket or correct the target's URL"},
-	{404, "ContainerNotFound", -EINVAL, "; create the container or correct the target's URL"},
-	{404, "NoSuchKey", -ENOENT, ""},
-	{404, "BlobNotFound", -ENOENT, ""},
-	{404, "", -EIO, "; check the target's URL"},
-	{408, "", -EAGAIN, ""},
-	{416, "", -EBADMSG, ": the file is truncated"},
-	{429, "", -EAGAIN, ""},
-	{501, "", -EIO, ""},
-};
-
 /* Sets @e for the HTTP error @status, and returns its error code. Also records a Retry-After header. */
 static int status_error(const struct request *q, long status, struct err *e)
 {
-	const char *remedy = status / 100 == 3 ? "; use the endpoint of the bucket's region" : "";
-	int rc = status >= 500 ? -EAGAIN : -EIO;
 	curl_off_t seconds = 0;
-	char code[64];
 
-	listing_error_code(&q->failure, code, sizeof code);
-	for (size_t i = 0; i < ARRAY_LEN(refusals); i++)
-		if ((!refusals[i].status || refusals[i].status == status) && strstr(code, refusals[i].code)) {
-			rc = refusals[i].rc;
-			remedy = refusals[i].remedy;
-			break;
-		}
-	if (rc == -ENOENT && !q->name) {
-		rc = -EINVAL;
-		remedy = "; url must end at the bucket or container, and a directory in it belongs in prefix";
-	}
 	if (curl_easy_getinfo(q->curl, CURLINFO_RETRY_AFTER, &seconds) == CURLE_OK && seconds > 0 && seconds < 3600)
 		q->target->not_before = clock_boottime() + (usec_t)seconds * USEC_PER_SEC;
-	return err_set(e, rc, "HTTP status %ld%s%s%s", status, code[0] ? " " : "", code, remedy);
+	return target_explain_refusal(q->target->location, status, &q->failure, q->name != NULL, e);
 }
 
 /* Returns whether the libcurl error @code should not be retried. A timeout has already used up the time for retries,
@@ -392,6 +350,26 @@ static int shown_length(const char *name)
 	return strspn(last, "0123456789abcdef") == 64 ? (int)(last - name) + 8 : (int)strlen(name);
 }
 
+static void copy_header(const struct request *q, const char *s3_name, const char *azure_name, char *ret, size_t size)
+{
+	const char *name = is_azure(q->target) ? azure_name : s3_name;
+	struct curl_header *header;
+
+	text_fit(ret, size,
+		 name && curl_easy_header(q->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK ? header->value
+												    : "");
+}
+
+static void copy_headers(const struct request *q, struct target_headers *ret)
+{
+	copy_header(q, "x-amz-version-id", "x-ms-version-id", ret->version, sizeof ret->version);
+	copy_header(q, "x-amz-expiration", NULL, ret->expiration, sizeof ret->expiration);
+	copy_header(q, "x-amz-object-lock-mode", "x-ms-immutability-policy-mode", ret->lock_mode,
+		    sizeof ret->lock_mode);
+	copy_header(q, "x-amz-object-lock-retain-until-date", "x-ms-immutability-policy-until-date", ret->locked_until,
+		    sizeof ret->locked_until);
+}
+
 /* Sends the request @q once, and waits for the response. */
 static int perform(struct request q, struct err *e)
 {
@@ -404,6 +382,8 @@ static int perform(struct request q, struct err *e)
 	rc = check_result(&q, curl_easy_perform(q.curl), e);
 	if (q.ret_status)
 		*q.ret_status = status_of(&q);
+	if (q.ret_headers)
+		copy_headers(&q, q.ret_headers);
 	return_handle(q.curl);
 	curl_slist_free_all(q.headers);
 	buf_free(&q.failure);
@@ -432,6 +412,26 @@ static int remove_object(struct target *t, const char *name, struct err *e)
 	return perform((struct request){.target = t, .method = "DELETE", .name = name}, e);
 }
 
+int target_read_headers(struct target *t, const char *name, struct target_headers *ret, struct err *e)
+{
+	return perform((struct request){.target = t, .method = "GET", .name = name, .ret_headers = ret}, e);
+}
+
+/* Returns the request for one @version of the file @name. An empty @version addresses the file itself. */
+static struct request version_request(struct target *t, const char *method, const char *name, const char *version)
+{
+	return (struct request){.target = t,
+				.method = method,
+				.name = name,
+				.query = {{is_azure(t) ? "versionid" : "versionId", version}},
+				.n_query = version[0] != '\0'};
+}
+
+int target_remove_version(struct target *t, const char *name, const char *version, struct err *e)
+{
+	return perform(version_request(t, "DELETE", name, version), e);
+}
+
 int target_subresource(struct target *t, const char *name, const char *subresource, const struct buf *body,
 		       struct buf *ret, struct err *e)
 {
@@ -454,6 +454,17 @@ int target_subresource(struct target *t, const char *name, const char *subresour
 	return rc < 0 && status < 300 ? -EAGAIN : rc; /* without an HTTP error status, the server has not refused */
 }
 
+/* Returns a GET of the bucket with those of @parameters that have a value. Their list ends with a NULL name. */
+static struct request bucket_request(struct target *t, const struct parameter *parameters)
+{
+	struct request q = {.target = t, .method = "GET"};
+
+	for (; parameters->name; parameters++)
+		if (parameters->value)
+			q.query[q.n_query++] = *parameters;
+	return q;
+}
+
 /* Returns the request for one page of a listing. @marker is NULL for the first page. */
 static struct request page_request(struct target *t, const char *prefix, bool wants_directories, const char *marker)
 {
@@ -461,16 +472,16 @@ static struct request page_request(struct target *t, const char *prefix, bool wa
 	const char *page_size = t->has_short_pages ? "1" : NULL;
 	const struct parameter s3[] = {{"continuation-token", marker}, {"delimiter", delimiter}, {"list-type", "2"},
 				       {"max-keys", page_size},        {"prefix", below},        {NULL, NULL}};
-	const struct parameter azure[] = {{"comp", "list"},   {"delimiter", delimiter},
-					  {"marker", marker}, {"maxresults", page_size},
-					  {"prefix", below},  {"restype", "container"}};
-	const struct parameter *all = is_azure(t) ? azure : s3;
-	struct request q = {.target = t, .method = "GET"};
+	const struct parameter azure[] = {{"comp", "list"},
+					  {"delimiter", delimiter},
+					  {"include", t->location->as_of ? "deleted,versions" : NULL},
+					  {"marker", marker},
+					  {"maxresults", page_size},
+					  {"prefix", below},
+					  {"restype", "container"},
+					  {NULL, NULL}};
 
-	for (size_t i = 0; i < ARRAY_LEN(q.query); i++)
-		if (all[i].value)
-			q.query[q.n_query++] = all[i];
-	return q;
+	return bucket_request(t, is_azure(t) ? azure : s3);
 }
 
 static int list_objects(struct target *t, const char *directory, target_found found, void *ctx, struct err *e)
@@ -509,40 +520,49 @@ static int list_objects(struct target *t, const char *directory, target_found fo
 int target_list_versions(struct target *t, bool wants_directories, struct version_marker *marker, struct buf *ret,
 			 struct err *e)
 {
+	const char *key = marker->key[0] ? marker->key : NULL, *path = t->location->path;
 	char prefix[PATH_BYTES_MAX + 1];
-	const struct parameter all[] = {{"delimiter", wants_directories ? "/" : ""},
-					{"key-marker", marker->key},
-					{"prefix", prefix},
-					{"version-id-marker", marker->version}};
+	const struct parameter s3[] = {{"delimiter", wants_directories ? "/" : NULL},
+				       {"key-marker", key},
+				       {"prefix", path[0] ? prefix : NULL},
+				       {"version-id-marker", marker->version[0] ? marker->version : NULL},
+				       {"versions", ""},
+				       {NULL, NULL}};
 	struct buf page = {0};
-	struct request q = {.target = t, .method = "GET", .response = &page};
+	struct request q;
 	int rc;
 
-	(void)snprintf(prefix, sizeof prefix, "%s%s", t->location->path, t->location->path[0] ? "/" : "");
-	for (size_t i = 0; i < ARRAY_LEN(all); i++)
-		if (all[i].value[0])
-			q.query[q.n_query++] = all[i];
-	q.query[q.n_query++] = (struct parameter){"versions", ""};
+	(void)snprintf(prefix, sizeof prefix, "%s%s", path, path[0] ? "/" : "");
+	q = is_azure(t) ? page_request(t, prefix, wants_directories, key) : bucket_request(t, s3);
+	q.response = &page;
 	rc = perform(q, e);
-	if (rc == 0 && listing_parse_versions(&page, prefix, wants_directories, marker, ret) < 0)
+	if (rc == 0 && listing_parse_versions(&page, is_azure(t), prefix, wants_directories, marker, ret) < 0)
 		rc = err_set(e, -EIO, "%s sent an invalid listing of versions", t->location->url);
 	buf_free(&page);
 	return rc;
 }
 
+/* Azure's Undelete Blob makes the soft-deleted versions of a blob readable, but none of them current. */
 int target_get_version(struct target *t, const struct target_version *version, uint64_t offset, size_t length,
 		       struct buf *ret, struct err *e)
 {
-	const struct request q = {.target = t,
-				  .method = "GET",
-				  .name = version->name.text,
-				  .query = {{"versionId", version->id}},
-				  .n_query = 1,
-				  .offset = offset,
-				  .length = length,
-				  .response = ret};
+	struct request q = version_request(t, "GET", version->name.text, version->id);
+	const struct request undelete = {.target = t,
+					 .method = "PUT",
+					 .name = q.name,
+					 .query = {{"comp", "undelete"}},
+					 .n_query = 1,
+					 .body = &(struct buf){.data = (uint8_t *)""}};
+	int rc;
 
-	return perform(q, e);
+	q.offset = offset;
+	q.length = length;
+	q.response = ret;
+	rc = perform(q, e);
+	if (rc != -ENOENT || !is_azure(t))
+		return rc;
+	rc = perform(undelete, e);
+	return rc < 0 ? rc : perform(q, e);
 }
 
 static const struct target_driver driver = {put_object, get_object, remove_object, .list = list_objects};
@@ -551,10 +571,7 @@ int target_http_open(struct target *t, struct err *e)
 {
 	const struct repository_location *l = t->location;
 	const char *host = strstr(l->url, "://");
-	struct buf key = {0};
-	bool has_key = base64_parse(l->secret, &key);
 
-	buf_free(&key);
 	t->driver = l->as_of ? &target_versions_driver : &driver;
 	if (!host || strncmp(l->url, "http", 4) != 0 || !host[3] || host[3] == '/' || strpbrk(l->url, "?#@ "))
 		return err_set(e, -EINVAL, "invalid target URL: write it as https://HOST/BUCKET, without credentials");
@@ -562,8 +579,8 @@ int target_http_open(struct target *t, struct err *e)
 		return err_set(e, -EINVAL, "the target %s lacks its credentials", l->url);
 	if (strpbrk(l->region, "\r\n"))
 		return err_set(e, -EINVAL, "the region of %s has a line break", l->url);
-	if (is_azure(t) && l->account[0] && !has_key)
-		return err_set(e, -EINVAL, "the account key for %s is not base64", l->url);
+	if (is_azure(t) && azure_check_secret(l, e) < 0)
+		return -EINVAL;
 	xmlInitParser();
 	CHECK(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
 	return 0;

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The read-only driver for an S3 bucket as it was at an earlier time, which it reads from the objects' versions.
+ * The read-only driver for a bucket or container as it was at an earlier time, which it reads from the objects'
+ * versions.
  *
- * That state is what a crash at that time would have left, so every restore point in it is complete (B10, B12). */
+ * On S3, that state is what a crash at that time would have left, so every restore point in it is complete (B10, B12).
+ * Azure does not record when a blob was deleted, so files that were pruned earlier appear too, as long as their
+ * versions exist. Such a point may lack data; the others are complete, because an index entry counts only if its pack
+ * exists (B11). */
 #include "features/backup/repository/target.h"
 
 #include <errno.h>

@@ -6,6 +6,7 @@
  * removes the damaged blobs from the repository (B13). */
 #include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
+#include "features/backup/repository/transfer.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -204,8 +205,10 @@ static int finish_verification(struct repository *r, const struct copy_damage *i
 		return rc;
 	return err_set(e, -EBADMSG,
 		       "%s/%s is damaged (files: %" PRId64 ", points that cannot be restored: %" PRId64
-		       "); check its storage, and run a backup",
-		       r->location.url, r->location.path, files, points);
+		       "); check its storage, and %s",
+		       r->location.url, r->location.path, files, points,
+		       files == 0 && rotation_is_possible(r) ? "set rotated=true if its disks take turns"
+							     : "run a backup");
 }
 
 /* Reads the packs outside the sample only if the sample has damage. */

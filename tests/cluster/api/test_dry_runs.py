@@ -29,6 +29,7 @@ READS = """
     availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
     fleet revocations, fleet offered, compliance assess, encryption decrypt"""
 ADD_OR_START = """
+    backup-target copy,
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     fleet approve, fleet host-witnesses, fleet retry,
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,

@@ -26,7 +26,9 @@ EXEMPT = {
                                                           timing.set""",
     "It repairs damage that no condition has": """volume.force volume.unlock node.fence_ack node.discard_kept
                                                   node.clear_disk_errors pool.import recovery.run recovery.skip
-                                                  backup.release backup.adopt node.abandon cert.pin site.rebuild""",
+                                                  backup.release backup.adopt node.abandon cert.pin site.rebuild
+                                                  backup-target.reset""",
+    "It works only on targets, and test_target_changes.py combines it with backups": "backup-target.copy",
     "It needs a second site, and test_site_life.py combines it with changes": """site.handover site.failover site.test
                                                                                  site.end_test site.sync""",
     "It only changes a credential": """user.password user.set_totp user.reset_totp user.unlock login.revoke

@@ -213,7 +213,7 @@ class Parts(test_backups.StoppedVms):
 
     def restrict(self, server):
         """Gives `server` the credentials of a user with the guide's policy."""
-        policy = write(self.c, "policy.json", guide_blocks("backups.md", "json")[0].replace("backups", "backups-worm"))
+        policy = write(self.c, "policy.json", guide_blocks("backup-storage.md", "json")[0].replace("backups", "backups-worm"))
         for args in (("alias", "set", "test", "http://127.0.0.1:%d" % server.port, server.ACCOUNT, server.SECRET),
                      ("mb", "--with-lock", "test/backups-worm"),
                      ("retention", "set", "--default", "governance", "1d", "test/backups-worm"),
@@ -237,7 +237,9 @@ class Parts(test_backups.StoppedVms):
         target = {"kind": "backup-target", "type": "s3", "url": server.url, "account": "cluster", "secret": "s3"}
         c.apply(1, "{kind: secret, name: s3, value: cluster-secret}")
         self.add_second_target("cloud", json.dumps({**target, "name": "cloud"}))
-        self.run_kedge("backup-target", "test", "cloud")
+        self.assertEqual(c.kedge(1, "backup-target", "test", "cloud")["bucket"]["summary"],
+                         "no files expire; versions are kept, and the cluster cannot erase them; files are locked for "
+                         "1 day (GOVERNANCE), which Kedge extends")
         self.define("erp")
         self.run_kedge("snapshot", "create", "erp", "forgotten", "--target", "cloud")
         self.mc(server, "retention", "set", "--default", "governance", "30d", "test/backups-worm")
@@ -269,6 +271,10 @@ class Parts(test_backups.StoppedVms):
         self.run_kedge("restore", "erp", "--target", "past")
         self.assertEqual(self.content_of(c, "erp.root"), self.image)
         self.assertIn("read-only", self.refused("backup", "run", "erp", "--target", "past"))
+        self.add_second_target("resumed", json.dumps({**target, "name": "resumed", "prefix": "new", "key": self.key}))
+        self.run_kedge("backup-target", "copy", "past", "resumed")
+        self.run_kedge("backup", "run", "erp", "--target", "resumed")
+        self.assertEqual(c.kedge(1, "backup", "ls", "erp", "--target", "resumed")["points"][0]["id"], point["id"])
         with harness.NoGuests(1, name="rebuilt") as new:
             wait_ready(new)
             text = "{kind: secret, name: s3, value: cluster-secret}\n---\n"

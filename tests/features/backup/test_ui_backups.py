@@ -112,6 +112,29 @@ class Backups(test_ui.UiCase):
         self.confirm("Shorten", "Pruning of books succeeded")
         self.assertEqual(self.points("books"), [new])
 
+    def test_storage_is_replaced(self):
+        b, c = self.b, self.c
+        path = self.add_target("worn")
+        self.add_target("fresh")
+        self.define("ledger")
+        c.command(1, "backup", "run", "ledger", "--target", "worn")
+        self.visit(c, "backup-targets/worn")
+        b.click("Copy backups")
+        b.fill("to", "fresh")
+        self.confirm("Copy backups")
+        c.wait_for(lambda: ("backup-copy", "succeeded") in {(j["kind"], j["state"]) for j in c.kedge(1, "job", "ls")["jobs"]},
+                   60, "the copy ends")
+        os.rename(path, path + "-broken")
+        os.mkdir(path)
+        c.refusal(1, "backup-target", "test", "worn")
+        self.visit(c, "backup-targets")
+        b.shows("lacks this cluster's backups", "table")
+        self.visit(c, "backup-targets/worn")
+        b.click("Start afresh")
+        self.confirm("Start afresh")
+        c.wait_for(lambda: [row["target"] for row in c.kedge(1, "backup", "ls")["backups"] if row["vm"] == "ledger"]
+                   == ["fresh"], 60, "the missing backups are forgotten")
+
     def test_a_site_is_rebuilt(self):
         b, other = self.b, self.other
         path = self.add_target("safe")

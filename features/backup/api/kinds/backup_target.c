@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for backup targets, which include generating and keeping their encryption keys. */
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/apply_spec.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/readiness.h"
 #include "agent/api/kinds.h"
@@ -8,9 +9,10 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
-#include "store/backups/backup_watch.h"
+#include "features/backup/target_changes.h"
 #include "store/volumes/fetch.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -49,6 +51,20 @@ static int replace_key(const struct plan *plan, const char *key, struct buf *ret
 	return 0;
 }
 
+/* Refuses the values that a node below FEATURE_TARGET_CHANGES would misread. */
+static int check_level(const struct plan *plan, struct mistake *m)
+{
+	const struct backup_target_spec *spec = plan->spec;
+	bool is_nested = strchr(spec->prefix, '/') != nullptr;
+	struct err e = {0};
+
+	if ((!is_nested && !(spec->as_of[0] && strcmp(spec->type, "azure") == 0)) ||
+	    apply_check_level(plan->api, FEATURE_TARGET_CHANGES, BACKUP_TARGET_KIND, plan->name,
+			      is_nested ? "a prefix with a slash" : "as-of on Azure", "", &e) == 0)
+		return 0;
+	return mistake_in(m, nullptr, is_nested ? "prefix" : "as-of", "%s", e.text);
+}
+
 /* Decides the target's key: the given one, or else the stored one, or else a generated one. Unlike other write-only
  * fields, an omitted key is kept, because the backups cannot be read without it. */
 static int validate(struct plan *plan, struct mistake *m)
@@ -57,6 +73,8 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct backup_target_spec *spec = plan->spec;
 	struct unpack u;
 
+	if (check_level(plan, m) < 0)
+		return -EINVAL;
 	kind_load_secret(plan->api, BACKUP_TARGET_KIND, plan->name, "key", old, sizeof old);
 	(void)unpack_str(unpack_key(kind_open(&u, &plan->secret), "key"), given, sizeof given);
 	unpack_free(&u);
@@ -95,12 +113,7 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
  * both too, but a dry run does not reach the store. */
 static int check_delete(struct api *api, const struct resource_key *key, struct err *e)
 {
-	for (struct store_watch w = {0}; store_next_hold(api->store, &w);)
-		if (strcmp(w.key.target, key->name) == 0)
-			return err_set(e, PROTO_E_CONFLICT, TARGET_ON_HOLD, key->name);
-	if (store_target_is_fetched_from(api->store, key->name))
-		return err_set(e, PROTO_E_CONFLICT, TARGET_IS_FETCHED_FROM, key->name);
-	return 0;
+	return target_check_reset(api->store, key->name, e);
 }
 
 /* The operations of backup targets. Only administrators may write a target, because it can make the nodes write to any

@@ -182,6 +182,15 @@ const WORDINGS: Record<string, Wording> = {
   },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
   'backup-target.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
+  'backup-target.copy': {
+    label: 'Copy backups', fields: () => ({ to: { title: 'To target', 'x-kedge-refers-to': 'backup-target' } }),
+    text: 'A job copies all backups to another target, and deletes nothing. Do this before a policy uses that target.',
+  },
+  'backup-target.reset': {
+    label: 'Start afresh', isDestructive: true,
+    text: 'Use this after the storage was replaced by a blank one. The cluster forgets the backups that the storage lacks, and starts them again there. '
+      + 'With rotated disks, this prepares the attached disk. First check that the storage is mounted.',
+  },
   'key-provider.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'notification.test': { label: 'Send test', isUnrepeatable: true, isImmediate: true },
 };

@@ -41,7 +41,10 @@ const RULES: Record<string, Record<string, Rule>> = {
     'from to oauth2': isMail, starttls: urlIs(/^smtp:/), format: (own, root) => !isMail(own, root),
     'heartbeat-method heartbeat-interval': has('heartbeat'),
   },
-  'backup-target': { path: ofType('directory'), 'url account secret': ofType('s3', 'azure'), 'region as-of': ofType('s3') },
+  'backup-target': {
+    path: ofType('directory'), url: ofType('s3', 'azure', 'nfs', 'smb'), 'account secret': ofType('s3', 'azure', 'smb'),
+    region: ofType('s3'), 'as-of': ofType('s3', 'azure'), rotated: ofType('directory', 'nfs', 'smb'),
+  },
   'backup-policy': { 'interval drill.interval': lacks('schedule') },
   device: {
     'nodes.id': ofType('usb', 'pci'), 'nodes.serial nodes.port': ofType('usb'),

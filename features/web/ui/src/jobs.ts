@@ -17,7 +17,7 @@ const TITLES: Record<string, string> = {
   'backup-restore': 'Restore', 'backup-rollback': 'Rollback', 'backup-drill': 'Drill', 'backup-export': 'Export',
   'backup-rebuild': 'Rebuild', 'image-convert': 'Conversion', 'image-capture': 'Template', 'volume-encrypt': 'Encryption',
   'backup-clone': 'Clone', 'backup-destroy': 'Repository deletion', 'backup-site': 'Recovery plan',
-  'system-disk': 'New system disk',
+  'backup-copy': 'Copy of a target', 'backup-reset': 'Reset of a target', 'system-disk': 'New system disk',
 };
 
 export function isActive(job: Task): boolean {

@@ -34,7 +34,7 @@ export type AdviceList = {
 
 export type Alert = {
   code: string; severity: 'warning' | 'critical'; object: string; text: string; since: string | null;
-  remedy: string | null; caused_by?: Cause; symptom_of?: string; silence?: Silence;
+  remedy: string | null; caused_by?: Cause; symptom_of?: string; silence?: Silence; advisory?: boolean;
 };
 
 export type Assessment = {
@@ -123,7 +123,7 @@ export type BackupRelease = {
 
 export type BackupTargetStatus = {
   key_saved: boolean; problem: string | null; measured?: string; total_bytes?: number; free_bytes?: number;
-  recycle_bin?: string | null; limit_in_hours?: number;
+  recycle_bin?: string | null; bucket?: BucketRules; limit_in_hours?: number;
 };
 
 export type BalanceMove = {
@@ -150,6 +150,12 @@ export type BlockDevice = {
 
 export type BlockDeviceList = {
   disks: BlockDevice[]; change: DiskChange | null; outdated?: boolean;
+};
+
+export type BucketRules = {
+  summary: string; lifecycle_readable: boolean; expiry_rule: string | null; expiry_days?: number; versions: boolean;
+  versions_days?: number; versions_erasable: boolean; lock_days?: number; lock_mode?: string; lock_extended: boolean;
+  credentials_expire?: string;
 };
 
 export type BudgetStatus = {
@@ -205,7 +211,7 @@ export type Change = {
 };
 
 export type ChangedField = {
-  field: string; from: string | null; to: string | null; counts: 'at once' | 'next start' | 'never';
+  field: string; from: string | null; to: string | null; counts: 'at once' | 'next start' | 'never' | 'first boot';
 };
 
 export type Changes = {
@@ -534,9 +540,13 @@ export type GuestFileSystem = {
   space: 'fine' | 'low' | 'full';
 };
 
+export type GuestLogin = {
+  user: string; outdated?: boolean;
+};
+
 export type Health = {
   state: 'ready' | 'progressing' | 'failed'; reason: string | null;
-  needs: 'restart' | 'resume' | 'others' | 'repair' | null; revision: number | null;
+  needs: 'restart' | 'resume' | 'others' | 'repair' | null; revision: number | null; awaits_turn?: boolean;
 };
 
 export type HealthList = {
@@ -1221,7 +1231,7 @@ export type SourceChange = {
 };
 
 export type SourceChangedField = {
-  field: string; counts: 'at once' | 'next start' | 'never';
+  field: string; counts: 'at once' | 'next start' | 'never' | 'first boot';
 };
 
 export type SourcePlan = {
@@ -1296,8 +1306,8 @@ export type TakenVolume = {
 };
 
 export type TargetTest = {
-  nodes: TargetTestNode[]; total_bytes?: number; free_bytes?: number; recycle_bin: string | null; warnings: string[];
-  outdated?: boolean;
+  nodes: TargetTestNode[]; total_bytes?: number; free_bytes?: number; recycle_bin: string | null;
+  bucket?: BucketRules; warnings: string[]; outdated?: boolean;
 };
 
 export type TargetTestNode = {
@@ -1443,10 +1453,12 @@ export type VmStatus = {
   initrd: string; kernel_digest: string | null; initrd_digest: string | null; cmdline: string; priority: number;
   uuid: string; mac: string; macs?: string[]; shutdown_timeout_sec?: number; forced_off?: boolean;
   unmounted_volumes?: string; answers_at: string | null; since: string; booted?: string | null;
-  last_restart?: Restart | null; fails: number; next_start: string | null; migration: Migration | null;
-  machine: string; sockets?: number | null; cpu?: string | null; nested?: boolean | null; size?: string | null;
-  hardware?: number | null; devices?: string | null; firmware?: string | null; 'secure-boot'?: boolean | null;
-  tpm?: boolean | null; 'find-loader'?: boolean | null; 'bios-uuid'?: string | null; 'bios-serial'?: string | null;
+  last_restart?: Restart | null; boot_image?: string; fails: number; next_start: string | null;
+  migration: Migration | null; machine: string; sockets?: number | null; cpu?: string | null; nested?: boolean | null;
+  size?: string | null; hardware?: number | null; devices?: string | null; firmware?: string | null;
+  'secure-boot'?: boolean | null; tpm?: boolean | null; 'find-loader'?: boolean | null; 'bios-uuid'?: string | null;
+  'bios-serial'?: string | null;
+  smbios?: { manufacturer?: string; product?: string; version?: string; sku?: string; family?: string } | null;
   com1?: string | null; clock?: string | null; hyperv?: boolean | null; rng?: boolean | null; cdrom?: string[];
   'boot-order'?: { device?: string }[]; 'on-shutdown'?: string | null; 'shutdown-timeout'?: string | null;
   check?: { type?: string; port?: number; path?: string; host?: string; interval?: string; timeout?: string; failures?: number; 'start-period'?: string } | null;
@@ -1545,12 +1557,13 @@ export interface Statuses {
 export interface Results {
   'access.list': AccessList; 'advice.list': AdviceList; 'alert.silence': Record<string, never>;
   'alert.unsilence': Record<string, never>; 'api.describe': MethodList; 'apply': Changes; 'audit.list': AuditTrail;
-  'audit.verify': AuditVerification; 'availability.report': AvailabilityReport; 'backup-target.test': TargetTest;
-  'backup.adopt': SnapshotAdoption; 'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId;
-  'backup.export': JobId; 'backup.export_key': BackupKey; 'backup.fetch': PointFileChunk;
-  'backup.files': PointFileList; 'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList;
-  'backup.prune': JobId; 'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId;
-  'backup.run': JobId; 'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
+  'audit.verify': AuditVerification; 'availability.report': AvailabilityReport; 'backup-target.copy': JobId;
+  'backup-target.reset': JobId; 'backup-target.test': TargetTest; 'backup.adopt': SnapshotAdoption;
+  'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId; 'backup.export': JobId;
+  'backup.export_key': BackupKey; 'backup.fetch': PointFileChunk; 'backup.files': PointFileList;
+  'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList; 'backup.prune': JobId;
+  'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId; 'backup.run': JobId;
+  'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
   'capacity.forecast': CapacityForecast; 'capacity.show': Capacity; 'capacity.simulate': FailureSimulation;
   'cert.list': CertificateList; 'cert.pin': Record<string, never>; 'cert.record': Record<string, never>;
   'cert.revoke': CertificateRevoked; 'cert.rotate_ca': CaRotation; 'compliance.assess': Assessment;
@@ -1559,13 +1572,14 @@ export interface Results {
   'directory-user.reset': DirectoryAccount; 'directory-user.unlock': DirectoryAccount;
   'disk.close': Record<string, never>; 'disk.io': DiskExchange; 'disk.open': DiskStream;
   'disk.status': DiskStreamStatus; 'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun;
-  'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun;
-  'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun;
-  'dry_run.backup.forget': DryRun; 'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun;
-  'dry_run.backup.restore': DryRun; 'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun;
-  'dry_run.backup.verify': DryRun; 'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun;
-  'dry_run.cert.revoke': DryRun; 'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun;
-  'dry_run.delete': DryRun; 'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
+  'dry_run.backup-target.copy': DryRun; 'dry_run.backup-target.reset': DryRun; 'dry_run.backup.adopt': DryRun;
+  'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun;
+  'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun;
+  'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun;
+  'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun;
+  'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun;
+  'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun;
+  'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
   'dry_run.encryption.rewrap': DryRun; 'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun;
   'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun;
   'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun;
@@ -1583,16 +1597,16 @@ export interface Results {
   'dry_run.stack.drill': DryRun; 'dry_run.stack.remove': DryRun; 'dry_run.stack.rollback': DryRun;
   'dry_run.stack.start': DryRun; 'dry_run.stack.stop': DryRun; 'dry_run.timing.set': DryRun;
   'dry_run.token.create': DryRun; 'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun;
-  'dry_run.user.unlock': DryRun; 'dry_run.vm-set.drained': DryRun; 'dry_run.vm.cancel_move': DryRun;
-  'dry_run.vm.encrypt': DryRun; 'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun;
-  'dry_run.vm.move': DryRun; 'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
-  'dry_run.vm.restart': DryRun; 'dry_run.vm.start': DryRun; 'dry_run.vm.stop': DryRun; 'dry_run.vm.undelete': DryRun;
-  'dry_run.volume.attach': DryRun; 'dry_run.volume.detach': DryRun; 'dry_run.volume.encrypt': DryRun;
-  'dry_run.volume.export': DryRun; 'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun;
-  'dry_run.volume.unexport': DryRun; 'dry_run.volume.unlock': DryRun; 'dry_run.volume.verify': DryRun;
-  'encryption.recovery_key': Record<string, never>; 'encryption.rewrap': Record<string, never>;
-  'encryption.status': EncryptionState; 'events': Events; 'failover.list': FailoverList;
-  'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
+  'dry_run.user.unlock': DryRun; 'dry_run.vm-set.drained': DryRun; 'dry_run.vm.boot': DryRun;
+  'dry_run.vm.cancel_move': DryRun; 'dry_run.vm.encrypt': DryRun; 'dry_run.vm.erase': DryRun;
+  'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun; 'dry_run.vm.move': DryRun; 'dry_run.vm.reconnect': DryRun;
+  'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun; 'dry_run.vm.restart': DryRun; 'dry_run.vm.start': DryRun;
+  'dry_run.vm.stop': DryRun; 'dry_run.vm.undelete': DryRun; 'dry_run.volume.attach': DryRun;
+  'dry_run.volume.detach': DryRun; 'dry_run.volume.encrypt': DryRun; 'dry_run.volume.export': DryRun;
+  'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun; 'dry_run.volume.unexport': DryRun;
+  'dry_run.volume.unlock': DryRun; 'dry_run.volume.verify': DryRun; 'encryption.recovery_key': Record<string, never>;
+  'encryption.rewrap': Record<string, never>; 'encryption.status': EncryptionState; 'events': Events;
+  'failover.list': FailoverList; 'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
   'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
   'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
   'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList; 'image.capture': JobId;
@@ -1629,10 +1643,11 @@ export interface Results {
   'user.grant': UserCredential; 'user.new_totp': TotpOffer; 'user.password': UserCredential;
   'user.remove_totp': UserCredential; 'user.reset_totp': UserCredential; 'user.set_totp': UserCredential;
   'user.token': UserCredential; 'user.unlock': Record<string, never>; 'vm-set.drained': Record<string, never>;
-  'vm.agent': GuestAgentAnswer; 'vm.cancel_move': Record<string, never>; 'vm.console': ConsoleOutput;
-  'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList; 'vm.encrypt': EncryptionJobs; 'vm.erase': Impact;
-  'vm.explain': VmExplanation; 'vm.files': ContainerFiles; 'vm.inside': VmInside; 'vm.isolate': Record<string, never>;
-  'vm.isolation': IsolationDetails; 'vm.kill': Record<string, never>; 'vm.list': VmStatusList; 'vm.move': Migration;
+  'vm.agent': GuestAgentAnswer; 'vm.boot': VmStarted; 'vm.cancel_move': Record<string, never>;
+  'vm.console': ConsoleOutput; 'vm.deleted': DeletedVmList; 'vm.drops': DroppedPacketList;
+  'vm.encrypt': EncryptionJobs; 'vm.erase': Impact; 'vm.explain': VmExplanation; 'vm.files': ContainerFiles;
+  'vm.inside': VmInside; 'vm.isolate': Record<string, never>; 'vm.isolation': IsolationDetails;
+  'vm.kill': Record<string, never>; 'vm.list': VmStatusList; 'vm.move': Migration; 'vm.password': GuestLogin;
   'vm.patch': PatchRun; 'vm.reach': ReachDiagnosis; 'vm.reconnect': Record<string, never>;
   'vm.rename': Record<string, never>; 'vm.repair': Record<string, never>; 'vm.restart': Record<string, never>;
   'vm.screen': ScreenOutput; 'vm.show': VmDetails; 'vm.start': VmStarted; 'vm.stop': Record<string, never>;

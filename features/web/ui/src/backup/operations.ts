@@ -348,10 +348,10 @@ export function destroy({ vm, target, repository, points }: Backup): void {
 
 /** Resolves to a message for the user. */
 export async function testTarget(name: string): Promise<string> {
-  const { nodes, warnings = [] } = await rpc('backup-target.test', { name });
+  const { nodes, bucket, warnings = [] } = await rpc('backup-target.test', { name });
   const names = (tested: boolean): string => nodes.filter(row => row.tested === tested).map(row => row.node).join(', ');
   return `The target ${name} passed the test on ${names(true)}.${names(false) && ` It was not tested on ${names(false)}.`}`
-    + warnings.map(text => ` Warning: ${text}.`).join('');
+    + (bucket ? ` Its rules: ${bucket.summary}.` : '') + warnings.map(text => ` Warning: ${text}.`).join('');
 }
 
 export function keyAdvice(): Child {

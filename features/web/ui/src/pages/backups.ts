@@ -24,7 +24,8 @@ import { objectPage, resourceTable } from './resources';
 const RECENT_JOBS = 3;
 /** The table shows the alerts of single VMs. */
 const GENERAL_ALERTS = [
-  'backup-uncovered', 'backup-key-not-exported', 'backup-target-failing', 'backup-target-filling', 'backup-target-recycling', 'backup-policy-unmatched',
+  'backup-uncovered', 'backup-key-not-exported', 'backup-target-failing', 'backup-target-filling', 'backup-target-recycling', 'backup-target-erasing',
+  'backup-target-at-risk', 'backup-policy-unmatched',
 ];
 
 function frame(section: string, lead: string, actions: Child): Child {
@@ -98,10 +99,16 @@ function freeSpace(target: Resource): Child {
     !!bin && h('small.detail', {}, `recycle bin: ${bin}`)];
 }
 
+function targetState(target: Resource): Child {
+  const { problem } = statusOf('backup-target', target);
+  return problem ? [badge('bad', 'failing'), h('small.detail', {}, problem)] : statusOf('backup-target', target).measured ? badge('good', 'ok') : soft('not tested');
+}
+
 export function targetsPage(kind: Kind): Page {
   const stored = ({ name }: Resource): number => sum((backups().data ?? []).filter(row => row.target === name), row => row.stored_bytes);
   const location = ({ spec }: Resource): string => [spec.path ?? spec.url, spec.prefix].filter(Boolean).join('/');
   const columns: Column<Resource>[] = [
+    { title: 'State', cell: targetState, class: 'text' },
     { title: 'Type', cell: row => String(row.spec.type), value: row => String(row.spec.type), class: 'wide' },
     { title: 'Location', cell: location, value: location, class: 'text wide' },
     { title: 'Stored', cell: row => bytes(stored(row)), value: stored, class: 'number wide' },
@@ -117,7 +124,7 @@ export function targetsPage(kind: Kind): Page {
 
 export function targetPage(kind: Kind, name: string, tab: string): Page {
   return objectPage(kind, name, tab, () => keyButton(name),
-    target => ({ free_bytes: freeSpace(target), total_bytes: false, limit_in_hours: false }));
+    target => ({ free_bytes: freeSpace(target), total_bytes: false, limit_in_hours: false, bucket: statusOf('backup-target', target).bucket?.summary }));
 }
 
 function selection({ spec }: Resource): string {
