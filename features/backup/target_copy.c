@@ -44,12 +44,43 @@ struct pass {
 
 /* ---- the two processes ---- */
 
+/* Fails for good if another operation has claimed the copy. A retry would depose that one, which may be a backup. */
 static int check_owner(struct task *t)
 {
 	struct store_repository row;
 	int rc = repository_row(t, &row);
 
-	return rc < 0 || row.gen == t->gen ? rc : err_set(&t->error, -EAGAIN, "another operation is using the copy");
+	return rc < 0 || row.gen == t->gen ? rc
+					   : err_set(&t->error, -EINVAL, "a backup or a prune has taken over the copy");
+}
+
+/* One of the two processes, while it is supervised. */
+struct side {
+	struct operation *op;
+	usec_t heard_at;
+	int rc;
+};
+
+/* Handles the messages of @side. Returns false if it hangs, or has ended without a result. */
+static bool poll_side(struct side *side)
+{
+	if (!side->op->is_over)
+		side->rc = operation_poll(side->op, &side->heard_at);
+	return side->rc == 0 || side->op->is_over;
+}
+
+/* Returns the outcome of the transfer, and gives the task the error of the process that has failed first. */
+static int judge_sides(struct pass *p, int sent, int received)
+{
+	uint32_t sender = p->sender.result.outcome;
+
+	if (received < 0 && p->receiver.result.outcome != REPOSITORY_ABANDONED)
+		return received;
+	if (p->receiver.is_over && received == 0 && sender == REPOSITORY_DAMAGED)
+		return 0; /* the damaged files were copied too */
+	if (sent < 0)
+		p->copy->task->error = p->reader.error;
+	return sender == REPOSITORY_ABANDONED || (sent == 0 && received < 0) ? -EAGAIN : sent;
 }
 
 /* Supervises both processes until they have reported their results. A process that fails closes the socket, which ends
@@ -57,16 +88,11 @@ static int check_owner(struct task *t)
 static int supervise(struct pass *p)
 {
 	struct task *t = p->copy->task;
-	usec_t sender_heard = clock_boottime(), receiver_heard = sender_heard, next_check = 0;
-	int sent = 0, received = 0, rc = 0;
+	struct side sender = {&p->sender, clock_boottime(), 0}, receiver = {&p->receiver, clock_boottime(), 0};
+	usec_t next_check = 0;
+	int rc = 0;
 
-	while (rc == 0 && !(p->sender.is_over && p->receiver.is_over)) {
-		if (!p->sender.is_over)
-			sent = operation_poll(&p->sender, &sender_heard);
-		if (!p->receiver.is_over)
-			received = operation_poll(&p->receiver, &receiver_heard);
-		if ((sent < 0 && !p->sender.is_over) || (received < 0 && !p->receiver.is_over))
-			break; /* it hangs, or was killed */
+	while (rc == 0 && poll_side(&sender) && poll_side(&receiver) && !(p->sender.is_over && p->receiver.is_over)) {
 		t->control.done = p->copy->done_bytes + p->reader.control.done;
 		if (t->control.total < t->control.done)
 			t->control.total = t->control.done;
@@ -77,13 +103,7 @@ static int supervise(struct pass *p)
 		if (rc == 0)
 			rc = task_sleep(t, POLL_EVERY);
 	}
-	if (rc < 0 || (received < 0 && p->receiver.result.outcome != REPOSITORY_ABANDONED))
-		return rc < 0 ? rc : received;
-	if (received == 0 && p->sender.result.outcome == REPOSITORY_DAMAGED)
-		return 0; /* the damaged files were copied too */
-	if (sent < 0)
-		t->error = p->reader.error;
-	return p->sender.result.outcome == REPOSITORY_ABANDONED ? -EAGAIN : sent < 0 ? sent : received;
+	return rc < 0 ? rc : judge_sides(p, sender.rc, receiver.rc);
 }
 
 static int start_side(struct operation *op, int socket)
@@ -154,16 +174,27 @@ static int record_state(const struct pass *p)
 	return rc;
 }
 
+/* Refuses a destination that has backups of its own, or is about to get them. A claim would stop such a backup. */
+static int check_unused_cb(struct task *t, void *ret_row)
+{
+	struct backups *b = t->backups;
+	struct store_repository *row = ret_row;
+
+	(void)store_repository(b->config.store, &t->spec.source.key, row);
+	backup_plan_refresh(&b->plan, b->config.store, b->config.node);
+	if (!row->base[0] && !backup_plan_duty(&b->plan, &row->key))
+		return 0;
+	return err_set(&t->error, -EINVAL,
+		       "%s has its own backups of it, or a policy for it; copy to a target that is unused",
+		       row->key.target);
+}
+
 /* Claims the destination's row. Returns 1 instead if an earlier attempt of this job has completed the copy. */
 static int claim(struct task *t)
 {
 	struct store_repository row;
-	int rc = repository_row(t, &row);
+	int rc = task_call(t, check_unused_cb, &row);
 
-	if (rc == 0 && row.base[0])
-		return err_set(&t->error, -EINVAL,
-			       "%s already has its own backups of it; copy to a target that no policy has used",
-			       row.key.target);
 	return rc < 0 ? rc : row.sampled >= t->job.created ? 1 : repository_claim(t);
 }
 

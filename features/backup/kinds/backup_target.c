@@ -2,7 +2,6 @@
  * The fields of a backup target. */
 #include "features/backup/kinds/backup_target.h"
 #include "base/date.h"
-#include "base/features.h"
 #include "proto/resource/table.h"
 
 #include <errno.h>

@@ -3,8 +3,8 @@
  * offers next to them. No message quotes the secret. */
 #include "base/date.h"
 #include "features/backup/repository/target.h"
+#include "net/http/http.h"
 
-#include <curl/curl.h>
 #include <errno.h>
 #include <string.h>
 

@@ -53,6 +53,17 @@ static const struct {
 	{501, "", -EIO, ""},
 };
 
+/* Returns the index of the first matching row of `refusals`, or the number of rows. */
+static size_t find_refusal(long status, const char *code)
+{
+	size_t i = 0;
+
+	while (i < ARRAY_LEN(refusals) &&
+	       !((!refusals[i].status || refusals[i].status == status) && strstr(code, refusals[i].code)))
+		i++;
+	return i;
+}
+
 /* Writes the first line of the server's own message, in parentheses, or "". */
 static void quote_message(const struct repository_location *l, const struct buf *body, char ret[QUOTE_BYTES_MAX + 8])
 {
@@ -73,16 +84,15 @@ int target_explain_refusal(const struct repository_location *l, long status, con
 	char code[64], quote[QUOTE_BYTES_MAX + 8] = "", day[16];
 	int rc = status >= 500 ? -EAGAIN : -EIO;
 	usec_t expiry = azure_token_expiry(l);
+	size_t row;
 
 	if (status == 403 && expiry && expiry <= clock_wall() && date_format(expiry, DATE_DAY, day, sizeof day))
 		return err_set(e, -EACCES, "the SAS token expired on %s; store a new one in the target's secret", day);
 	listing_error_code(body, code, sizeof code);
-	for (size_t i = 0; i < ARRAY_LEN(refusals); i++) {
-		if ((!refusals[i].status || refusals[i].status == status) && strstr(code, refusals[i].code)) {
-			rc = refusals[i].rc;
-			remedy = refusals[i].remedy;
-			break;
-		}
+	row = find_refusal(status, code);
+	if (row < ARRAY_LEN(refusals)) {
+		rc = refusals[row].rc;
+		remedy = refusals[row].remedy;
 	}
 	if (rc == -ENOENT && !is_about_file) {
 		rc = -EINVAL;

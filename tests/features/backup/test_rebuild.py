@@ -213,7 +213,8 @@ class Parts(test_backups.StoppedVms):
 
     def restrict(self, server):
         """Gives `server` the credentials of a user with the guide's policy."""
-        policy = write(self.c, "policy.json", guide_blocks("backup-storage.md", "json")[0].replace("backups", "backups-worm"))
+        policy = write(self.c, "policy.json",
+                       guide_blocks("backup-storage.md", "json")[0].replace("backups", "backups-worm"))
         for args in (("alias", "set", "test", "http://127.0.0.1:%d" % server.port, server.ACCOUNT, server.SECRET),
                      ("mb", "--with-lock", "test/backups-worm"),
                      ("retention", "set", "--default", "governance", "1d", "test/backups-worm"),

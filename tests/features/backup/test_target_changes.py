@@ -101,6 +101,10 @@ class Replaced(Case):
             self.assertEqual(self.ids(vm, "new"), self.ids(vm, "old"))
             self.restic(self.on(vm, "new")[0], "check", "--read-data")  # with the key of the new target
         history = self.ids("erp", "old")
+        self.c.apply(1, "{kind: backup-policy, name: closed, target: new, vms: [erp], include: [none], interval: 1d, "
+                        "window: '%02d:00-%02d:30'}" % (((time.gmtime().tm_hour + 12) % 24,) * 2))
+        self.assertIn("a policy for it", self.refused("backup-target", "copy", "old", "new"))
+        self.run_kedge("backup-policy", "rm", "closed")
         self.back_up("erp", "new")
         self.assertEqual(self.ids("erp", "new")[:-1], history)
         self.assertLess(self.on("erp", "new")[-1]["added_bytes"], MIB)
@@ -124,6 +128,8 @@ class Replaced(Case):
 
 
 class Rotated(Case):
+    slow = True
+
     def rotate(self, vm: str, is_clone: bool) -> None:
         """Exchanges two disks at random moments. Each keeps exactly the points that were taken on it."""
         path = self.target(vm, "rotated: true\n")
@@ -196,7 +202,8 @@ class Servers(Case):
                          "no files expire; versions are kept, and the cluster can erase them; no lock")
         self.assertIn("default retention", self.alert("backup-target-at-risk", "cloud"))
         self.assertIn("frees no space", self.alert("backup-target-recycling", "cloud"))
-        server.set_lifecycle("", "<ID>tidy</ID><Status>Enabled</Status><Filter/><Expiration><Days>30</Days></Expiration>")
+        server.set_lifecycle("", "<ID>tidy</ID><Status>Enabled</Status><Filter/>"
+                                 "<Expiration><Days>30</Days></Expiration>")
         self.assertIn("'tidy' deletes files after 30 days", self.refused("backup-target", "test", "cloud"))
         self.c.wait_for(lambda: "'tidy'" in self.alert("backup-target-erasing", "cloud"), 30, "an alert")
 

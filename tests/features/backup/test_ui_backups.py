@@ -122,8 +122,8 @@ class Backups(test_ui.UiCase):
         b.click("Copy backups")
         b.fill("to", "fresh")
         self.confirm("Copy backups")
-        c.wait_for(lambda: ("backup-copy", "succeeded") in {(j["kind"], j["state"]) for j in c.kedge(1, "job", "ls")["jobs"]},
-                   60, "the copy ends")
+        c.wait_for(lambda: any((job["kind"], job["state"]) == ("backup-copy", "succeeded")
+                               for job in c.kedge(1, "job", "ls")["jobs"]), 60, "the copy ends")
         os.rename(path, path + "-broken")
         os.mkdir(path)
         c.refusal(1, "backup-target", "test", "worn")
