@@ -255,6 +255,10 @@ static int copy_repository(struct copy *c, const struct backup_source *from, boo
 	operation_close(&p->receiver);
 	if (rc == 0)
 		rc = verify(p);
+	if (!is_recorded && p->sender.result.outcome == REPOSITORY_NOT_FOUND) {
+		task_warn(t, "a directory of %s holds no repository, and was left out", from->vm);
+		rc = 0;
+	}
 	free(p);
 	return rc < 0 ? rc : 0;
 }
@@ -319,7 +323,10 @@ static int find_repositories(struct copy *c)
 
 	if (rc == 0 && strcmp(c->cluster, c->task->backups->config.cluster) == 0)
 		rc = target_load_rows(c->task, &c->from);
-	c->n_recorded = c->from.n;
+	for (size_t i = 0; i < c->from.n; i++) /* a row without points may have yet to adopt those on the target */
+		if (c->from.v[i].points > 0)
+			c->from.v[c->n_recorded++] = c->from.v[i];
+	c->from.n = c->n_recorded;
 	if (rc == 0)
 		rc = browse(c, c->cluster, &op);
 	c->from.v = xrealloc(c->from.v, (c->from.n + op.n_entries + 1) * sizeof *c->from.v);
@@ -360,8 +367,7 @@ int target_copy_run(struct task *t)
 	for (size_t i = 0; i < c.from.n; i++)
 		t->control.total += c.from.v[i].stored_bytes;
 	for (size_t i = 0; rc == 0 && i < c.from.n && c.outages < OUTAGES_MAX && !t->control.cancel; i++)
-		if (i >= c.n_recorded || c.from.v[i].points > 0)
-			note_outcome(&c, &c.from.v[i], copy_repository(&c, &c.from.v[i].source, i < c.n_recorded));
+		note_outcome(&c, &c.from.v[i], copy_repository(&c, &c.from.v[i].source, i < c.n_recorded));
 	free(c.from.v);
 	if (rc < 0 || c.failures == 0)
 		return rc;

@@ -79,7 +79,8 @@ class Replaced(Case):
         self.overwrite("erp", content)
         self.run_kedge("snapshot", "create", "erp", "kept", "--target", "old")
         server = self.add_scripted_target("new")
-        uploads, is_stopped, is_released = [], threading.Event(), threading.Event()
+        uploads: list[str] = []
+        is_stopped, is_released = threading.Event(), threading.Event()
         self.addCleanup(is_released.set)
 
         def stop_at_the_index(method: str, name: str) -> None:
