@@ -122,6 +122,8 @@ struct agent {
 	uint64_t checkpointed; /* store_applied() then */
 	uint64_t wal_moved;    /* store_wal_bytes() then */
 	usec_t next_clock;
+	usec_t inherited_time;    /* of the log, without what this node has stamped on its own authority */
+	uint64_t inherited_index; /* at which that was read */
 	struct {
 		usec_t earliest, latest;
 	} last_run;            /* for node_set_last_run() */

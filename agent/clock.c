@@ -4,6 +4,8 @@
  * one. */
 #include "agent/agent.h"
 
+#include "agent/node/cluster_time.h"
+
 #include <stdlib.h>
 
 #define LOOK_EVERY (3 * USEC_PER_SEC) /* all nodes have told their clocks anew since the last correction */
@@ -19,11 +21,12 @@ static bool differs(int64_t by)
 }
 
 /* How far is the cluster's time behind that of most voters? False: too few have told theirs. */
-static bool behind_most(struct agent *agent, int64_t *ret, bool *ret_is_split)
+static bool behind_most(struct agent *agent, int64_t *ret, enum clock_outcome *ret_outcome)
 {
 	struct node_peer_status s;
 	struct consensus_view raft;
-	int64_t behind[NODES_MAX + 1];
+	struct clock_vote votes[NODES_MAX + 1];
+	struct store_cluster cluster = {0};
 	size_t n = 0, voters = 0;
 
 	consensus_view(agent->consensus, &raft);
@@ -34,14 +37,29 @@ static bool behind_most(struct agent *agent, int64_t *ret, bool *ret_is_split)
 			continue;
 		voters++;
 		node_peer_status(agent->node, node, &s);
-		if (node == agent->config.id)
-			behind[n++] = behind_own();
-		else if (s.lease && s.info.wall)
-			behind[n++] = s.ahead;
+		if (node == agent->config.id || (s.lease && s.info.wall))
+			votes[n++] = (struct clock_vote){node == agent->config.id ? behind_own() : s.ahead,
+							 s.info.clock_sync == CLOCK_SYNC_YES};
 	}
-	*ret = clock_median(behind, n);
-	*ret_is_split = clock_is_split(behind, n);
-	return n > voters / 2;
+	if (n <= voters / 2)
+		return false;
+	store_cluster(agent->store, &cluster);
+	if (agent->clock_is_checked || cluster.wall < agent->inherited_time)
+		agent->inherited_time = cluster.wall;
+	*ret_outcome = cluster_time_vote(votes, n, clock_cluster(), agent->inherited_time, ret);
+	return true;
+}
+
+/* Notes the time of the log before this node's own entries move it, since its clock may be ahead. */
+static void note_inherited_time(struct agent *agent)
+{
+	struct store_cluster cluster = {0};
+
+	if (agent->inherited_index == store_applied(agent->store))
+		return;
+	agent->inherited_index = store_applied(agent->store);
+	store_cluster(agent->store, &cluster);
+	agent->inherited_time = cluster.wall;
 }
 
 static void told(void *ctx, int status, const struct store_result *result)
@@ -100,18 +118,22 @@ void clock_step(struct agent *agent)
 {
 	usec_t now = clock_boottime();
 	int64_t behind;
-	bool is_split;
+	enum clock_outcome outcome;
 
+	if (!node_leads(agent->node) || !agent->inherited_time)
+		note_inherited_time(agent);
 	if (!node_leads(agent->node)) {
 		clock_correct(behind_own()); /* the leader is told this node's own clock */
 		agent->next_clock = 0;
 		agent->clock_is_checked = false;
+		node_set_time_agreed(agent->node, false);
 		return;
 	}
-	if (now < agent->next_clock || agent->clock_logged || !behind_most(agent, &behind, &is_split))
+	if (now < agent->next_clock || agent->clock_logged || !behind_most(agent, &behind, &outcome))
 		return;
-	if (!is_split || agent->next_clock) /* at first, the voter that decides may be about to tell */
+	if (outcome != CLOCKS_SPLIT || agent->next_clock) /* at first, the voter that decides may be about to tell */
 		correct(agent, correction(agent, behind));
-	agent->clock_is_checked |= !is_split;
+	agent->clock_is_checked |= outcome == CLOCKS_AGREE;
+	node_set_time_agreed(agent->node, agent->clock_is_checked || outcome == CLOCKS_ARE_LOST);
 	agent->next_clock = now + LOOK_EVERY;
 }

@@ -3,6 +3,7 @@
 #include "agent/agent.h"
 #include "agent/link_counts.h"
 #include "agent/next_hops.h"
+#include "base/calendar_zone.h"
 #include "base/crash.h"
 #include "base/resident.h"
 #include "agent/descriptors.h"
@@ -113,6 +114,7 @@ static void info_step(struct agent *agent, usec_t now)
 	address_check_step(agent, now, &info);
 	machine_check_clock(&agent->machine_check, now, &info);
 	machine_check_memory(&agent->machine_check, agent->page, now, &info);
+	calendar_zone_own(info.time_zone);
 	info.is_stalled = service_is_stalled(agent);
 	info.slow_sync_ms = consensus_slow_sync_ms(agent->consensus);
 	memcpy(info.other_name, agent->other_name, sizeof info.other_name);

@@ -21,6 +21,8 @@ struct lookup {
 		struct sockaddr_storage own, peer;
 		uint64_t mac;
 	} links[NODES_MAX];
+	size_t n_macs;
+	uint64_t macs[NODE_MACS_MAX]; /* this node's own, which may be another one's next hop */
 };
 
 static void look_up(uv_work_t *work)
@@ -29,6 +31,7 @@ static void look_up(uv_work_t *work)
 
 	for (size_t i = 0; i < l->n; i++)
 		l->links[i].mac = lan_next_hop(&l->links[i].own, &l->links[i].peer);
+	l->n_macs = l->n > 1 ? lan_own_macs(l->macs, NODE_MACS_MAX) : 0;
 }
 
 static void done_cb(uv_work_t *work, int)
@@ -37,6 +40,7 @@ static void done_cb(uv_work_t *work, int)
 
 	for (size_t i = 0; i < l->n; i++)
 		node_links_set_hop(l->agent->node, l->links[i].node, l->links[i].mac);
+	node_links_set_macs(l->agent->node, l->macs, l->n_macs);
 	l->agent->next_hops_at = clock_boottime() + LOOK_EVERY;
 	free(l);
 }

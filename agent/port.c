@@ -197,7 +197,7 @@ static void test_networks(struct agent *agent)
 	for (node_id_t node = 1; node <= NODES_MAX; node++)
 		if (node != agent->config.id && net_peer_is_up(agent->net, node))
 			peers |= node_set_of(node);
-	cards_start_tests(agent->cards, peers);
+	cards_start_tests(agent->cards, peers, store_level(agent->store) >= FEATURE_CLIENT_TRIALS);
 }
 
 /* By the rows of the state, and by the log's members: after a power cut the state may be older than the log, and only

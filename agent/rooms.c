@@ -2,6 +2,7 @@
  * What the parts of this node are given, and what they ask of each other: none of them knows another but by this. */
 #include "agent/agent.h"
 
+#include "agent/api/vms/site_zone.h"
 #include "agent/node/interruptions.h"
 #include "agent/power/power.h"
 #include "agent/vm_start.h"
@@ -83,6 +84,7 @@ static void platform_cb(void *ctx, const char *vm, struct hypervisor_platform *r
 	const struct agent *agent = ctx;
 
 	platform_of(agent->store, agent->images, vm, ret);
+	site_zone_set_clock(agent->store, agent->node, ret);
 }
 
 static bool hostdevs_cb(void *ctx, const char *vm, struct hypervisor_hostdevs *ret)

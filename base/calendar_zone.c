@@ -4,11 +4,13 @@
 
 #include "base/base.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #define HOUR            3600
 #define DAY             ((int64_t)86400)
@@ -233,6 +235,25 @@ static struct cached *load(const char *name, struct cached *entry)
 	if (entry)
 		entry->read = clock_steady();
 	return entry;
+}
+
+bool calendar_zone_equal(const struct calendar_zone *a, const struct calendar_zone *b)
+{
+	const int64_t now = (int64_t)(clock_wall() / USEC_PER_SEC);
+
+	for (int64_t time = now; a != b && time < now + 366 * DAY; time += DAY)
+		if (calendar_zone_offset(a, time) != calendar_zone_offset(b, time))
+			return false;
+	return true;
+}
+
+void calendar_zone_own(char ret[CALENDAR_ZONE_BYTES_MAX])
+{
+	char path[PATH_BYTES_MAX] = "";
+	bool is_missing = readlink("/etc/localtime", path, sizeof path - 1) < 0 && errno == ENOENT;
+	const char *name = strstr(path, "zoneinfo/");
+
+	text_fit(ret, CALENDAR_ZONE_BYTES_MAX, name ? name + strlen("zoneinfo/") : is_missing ? "UTC" : "");
 }
 
 const struct calendar_zone *calendar_zone_find(const char *name)

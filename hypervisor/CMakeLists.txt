@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # kedge-hypervisor.so: a module, so that a node that runs no VMs never has libvirt in its memory. Only its table of
 # operations is visible; what comes out of the static libraries is not.
-kedge_library(hypervisor_parts SOURCES buses_xml.c cards.c connection.c cpu.c cpu_xml.c domain_xml.c events.c examine.c host.c incoming_xml.c
+kedge_library(hypervisor_parts SOURCES buses_xml.c cards.c clock_xml.c connection.c cpu.c cpu_xml.c domain_xml.c events.c examine.c host.c incoming_xml.c
   firmware.c guest_agent.c qemu_log.c quick_start.c platform_xml.c xml.c jobs.c lane.c leftovers.c loop.c migrate.c module.c probe.c threads.c
   account.c group_acl.c hotplug.c monitor_drain.c passthrough.c running.c online.c qos_xml.c rehearsal.c roms.c scope.c tune.c
   LINK kedge_base kedge_crypto kedge_health kedge_lan PkgConfig::JSON PkgConfig::VIRT PkgConfig::VIRT_QEMU

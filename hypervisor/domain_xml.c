@@ -5,6 +5,7 @@
 #include "hypervisor/domain_xml.h"
 
 #include "hypervisor/buses_xml.h"
+#include "hypervisor/clock_xml.h"
 #include "hypervisor/cpu_xml.h"
 #include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
@@ -70,20 +71,6 @@ static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm, const st
 	platform_add_firmware(os, &vm->platform, place->variables);
 }
 
-/* The guest catches up on missed ticks. The HPET is slow to emulate, and keeps idle guests busy. */
-static void add_timers(xmlNodePtr clock, bool has_hpet)
-{
-	static const char *const timers[][3] = {
-		{"rtc", "tickpolicy", "catchup"}, {"pit", "tickpolicy", "delay"}, {"hpet", "present", "no"}};
-
-	for (size_t i = 0; i < ARRAY_LEN(timers) - (has_hpet ? 1 : 0); i++) {
-		xmlNodePtr timer = child(clock, "timer", NULL);
-
-		attribute(timer, "name", timers[i][0]);
-		attribute(timer, timers[i][1], timers[i][2]);
-	}
-}
-
 /* ACPI and APIC: without them virtio disks hang in the guest, and the power button reaches nobody. */
 static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool is_kvm)
 {
@@ -94,10 +81,7 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	if (vm->platform.is_version_4 && vm->cpu_level && is_kvm) /* `host` includes it */
 		attribute(child(features, "pvspinlock", NULL), "state", "on");
 	cpu_add(domain, vm, is_kvm);
-	clock = child(domain, "clock", NULL);
-	attribute(clock, "offset", vm->platform.has_local_clock ? "localtime" : "utc");
-	if (vm->platform.is_version_4)
-		add_timers(clock, vm->platform.devices == HYPERVISOR_LEGACY);
+	clock = clock_add(domain, &vm->platform);
 	platform_add_features(domain, features, clock, &vm->platform);
 	(void)child(domain, "on_poweroff", "destroy");
 	(void)child(domain, "on_reboot", vm->platform.boots_once ? "destroy" : "restart");

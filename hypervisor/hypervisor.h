@@ -118,7 +118,9 @@ struct hypervisor_platform {
 	enum hypervisor_devices devices;
 	bool has_nic_models, passes_com1;
 	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng, finds_loader;
-	uint32_t sockets; /* 0: one */
+	int64_t clock_shift; /* seconds from the node's UTC to the hardware clock, if one of the next two is set */
+	bool has_site_zone, has_cluster_time; /* the node's own zone or time is another */
+	uint32_t sockets;                     /* 0: one */
 	uint32_t volume_slots;
 	char bios_uuid[40];                   /* "": the domain's */
 	char smbios[HYPERVISOR_SMBIOS_BYTES]; /* the rest of QEMU's option: ",serial=A,product=B" */

@@ -3,6 +3,7 @@
  * row may have changes that wait for a restart, and an older release may have chosen other devices. */
 #include "hypervisor/incoming_xml.h"
 #include "hypervisor/buses_xml.h"
+#include "hypervisor/clock_xml.h"
 #include "hypervisor/domain_xml.h"
 #include "hypervisor/platform_xml.h"
 
@@ -185,6 +186,7 @@ static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm
 	remove_all(domain, "capabilities"); /* a source that was rolled back leaves a quick start in */
 	remove_all(domain, "commandline");
 	platform_add_smbios(domain, &vm->platform);
+	clock_adapt(domain, &vm->platform);
 	buses_show_slot_numbers(domain);
 	buses_add_error_policies(domain);
 	platform_add_option(domain, "-incoming", "defer");

@@ -19,8 +19,8 @@ TYPE(peer_lease_pong, PEER_LEASE_PONG);
 #undef T
 
 #define T struct peer_lease_grant
-static const struct message_field peer_lease_grant_fields[] = {F(U64, term), F(U64, session), F(U64, num),
-							       F(U64, index), F(U64, lease)};
+static const struct message_field peer_lease_grant_fields[] = {F(U64, term),  F(U64, session), F(U64, num),
+							       F(U64, index), F(U64, lease),   F(U64, wall)};
 TYPE(peer_lease_grant, PEER_LEASE_GRANT);
 #undef T
 
@@ -91,7 +91,9 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U32, clock_sync),
 							     F(U32, lacks_inodes),
 							     F(U64, foreign_bytes),
-							     F(U32, upstream)};
+							     F(U32, upstream),
+							     F(STR, time_zone),
+							     F(STR, macs)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 
@@ -102,11 +104,11 @@ TYPE(peer_vm_state, PEER_VM_STATE);
 
 #define T struct peer_wait
 static const struct message_field peer_wait_fields[] = {
-	F(STR, object),      F(STR, text),    F(BOOL, no_carrier),    F(U64, gen),         F(U64, compared),
-	F(U64, started),     F(U32, check),   F(U32, pending),        F(STR, nic_failure), F(STR, qos_failure),
-	F(U64, plugged_gen), F(STR, plugged), F(BOOL, is_unanswered), F(BOOL, is_dhcp),    F(BOOL, is_everywhere),
-	F(U32, lacks),       F(U32, port),    F(U64, unreached),      F(U64, unheard),     F(U64, cut_from),
-	F(BOOL, is_cut)};
+	F(STR, object),      F(STR, text),        F(BOOL, no_carrier),    F(U64, gen),         F(U64, compared),
+	F(U64, started),     F(U32, check),       F(U32, pending),        F(STR, nic_failure), F(STR, qos_failure),
+	F(U64, plugged_gen), F(STR, plugged),     F(BOOL, is_unanswered), F(BOOL, is_dhcp),    F(BOOL, is_everywhere),
+	F(U32, lacks),       F(U32, port),        F(U64, unreached),      F(U64, unheard),     F(U64, cut_from),
+	F(BOOL, is_cut),     F(BOOL, is_untried), F(BOOL, is_lossy)};
 TYPE(peer_wait, PEER_WAIT);
 #undef T
 

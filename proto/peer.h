@@ -103,6 +103,7 @@ struct peer_lease_grant {
 	uint64_t num;
 	uint64_t index;
 	uint64_t lease; /* microseconds (L40); 0 from releases that only have the profile lan */
+	uint64_t wall;  /* the cluster's time; 0: the voters have not agreed on it, or the grant is for a witness */
 };
 
 /* New leader to voters (age unused), and back: how long ago did you last confirm a leader? (L9) */
@@ -172,6 +173,8 @@ enum peer_clock_sync { CLOCK_SYNC_UNKNOWN, CLOCK_SYNC_YES, CLOCK_SYNC_NO };
 
 enum peer_file_system { FILE_SYSTEM_HOME = 1 << 0, FILE_SYSTEM_VOLUMES = 1 << 1 };
 
+#define PEER_MACS_BYTES (16 * 13 + 1)
+
 /* Node to leader, about once a second: what it is and has. */
 struct peer_node_info {
 	uint64_t memory_bytes;
@@ -227,6 +230,8 @@ struct peer_node_info {
 	uint32_t lacks_inodes;         /* enum peer_file_system: those that have almost no free inodes */
 	uint64_t foreign_bytes;        /* memory that other programs have used for a long time */
 	uint32_t upstream;             /* enum peer_upstream: what it is known to have */
+	char time_zone[48];            /* its name in tzdata; "": unknown */
+	char macs[PEER_MACS_BYTES];    /* of its interfaces that have an address: 12 hex digits and a space each */
 };
 
 /* What the owner sees of an instance. */
@@ -277,6 +282,9 @@ struct peer_wait {
 	/* Set by the leader. */
 	uint64_t cut_from; /* those of @unreached that confirm it */
 	bool is_cut;       /* that is what @text says */
+	/* Set by the node. */
+	bool is_untried; /* nothing has shown that guests would be heard in the network */
+	bool is_lossy;   /* @text is about lost frames, which the port of the other node may have caused */
 };
 
 /* Send what the file @digest has at @offset: one piece, then it is asked for the next. */

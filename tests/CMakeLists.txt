@@ -8,7 +8,7 @@ foreach(part ${parts})
   include(${part})
 endforeach()
 # Those that wait longest begin first: several run at a time.
-set_tests_properties(unit_engine_damage unit_lan_places unit_hypervisor unit_engine_link unit_engine_pair
+set_tests_properties(unit_engine_damage unit_lan_calls unit_hypervisor unit_engine_link unit_engine_pair
   PROPERTIES COST 100)
 add_subdirectory(example)
 add_subdirectory(reference)

@@ -11,7 +11,8 @@ import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "dev"))
-TESTS = ("unit_lan", "unit_lan_vhost", "unit_lan_places", "unit_managed", "unit_lan_reconcile", "unit_lan_services")
+TESTS = ("unit_lan", "unit_lan_vhost", "unit_lan_places", "unit_lan_calls", "unit_managed",
+         "unit_lan_reconcile", "unit_lan_services")
 PROGRAMS = ("ip", "bridge", "nft", "wg", "dnsmasq", "ss", "sh") # that of busybox would take its own ip
 MODULES = ("8021q", "bridge", "veth", "macvlan", "macvtap", "tun", "vxlan", "nf_tables", "nft_chain_nat", "nft_ct", "nft_masq",
            "nf_tables_netdev", "wireguard", "virtio_pci", "af_packet", "nft_nat", "nft_numgen", "nft_hash",

@@ -66,7 +66,7 @@ TOP_DIRECTORIES = ["agent", "base", "bench", "cli", "consensus", "debian", "depl
 PUBLIC_HEADERS = {"agent/api/cluster/removals.h": "agent", "store/cluster/removal.h": "api",
                   "proto/resource/presets.h": "cli",
                   "agent/api/feature.h": "agent", "agent/api/standby/checks.h": "agent", "agent/image/scrub.h": "api",
-                  "agent/config.h": "api", "agent/job/attempt.h": "api",
+                  "agent/api/vms/site_zone.h": "agent", "agent/config.h": "api", "agent/job/attempt.h": "api",
                   "agent/node/pools.h": "host", "agent/node/risk.h": "api",
                   "agent/node/started.h": "agent", "agent/scheduler/disks.h": "node", "agent/scheduler/holds.h": "api",
                   "store/vms/home.h": "api", "agent/scheduler/stranded.h": "node", "hypervisor/interface.h": "host"}
@@ -91,7 +91,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "base/cluster_name.h",
     "net/records.h", "store/database/background.h", "store/volumes/copy.h", "store/volumes/doubts.h", "store/vms/patching.h", "store/database/unreadable.h",
     "store/volumes/absent.h", "store/vms/attachments.h", "store/vms/deleted.h", "store/volumes/rollback.h", "store/database/trial.h",
-    "store/objects/counts.h", "store/vms/rename.h", "base/calendar.h", "proto/effects.h",
+    "store/objects/counts.h", "store/vms/rename.h", "base/calendar.h", "base/calendar_zone.h", "proto/effects.h",
     "store/backups/site_notes.h", "store/backups/former_copies.h", "net/names.h", "agent/node/departure.h",
     "proto/segments.h", "net/segments.h", "agent/node/links.h",
     "base/resident.h", "base/shorten.h", "store/history/silences.h",
@@ -99,7 +99,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "store/cluster/unreliable.h", "agent/node/unreliable.h", "store/history/interruptions.h", "agent/node/interruptions.h",
     "store/backups/restore.h", "base/node_import.h",
     "store/volumes/successor.h", "store/vms/condition.h", "store/vms/drill.h", "agent/node/failures.h",
-    "agent/node/evidence.h", "agent/node/risk.h", "agent/api/standby/promise.h", "base/blank_export.h", "net/lan/next_hop.h", "base/codec.h",
+    "agent/node/cluster_time.h", "agent/node/evidence.h", "agent/node/risk.h", "agent/api/standby/promise.h", "base/blank_export.h", "net/lan/next_hop.h", "base/codec.h",
     "base/node_set.h", "proto/resource/inline_text.h", "agent/api/vms/networks.h", "agent/node/growth.h", "agent/scheduler/reserve.h",
     "store/volumes/declaration.h", "store/vms/failures.h", "store/vms/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]
 

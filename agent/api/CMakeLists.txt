@@ -25,5 +25,5 @@ kedge_library(api SOURCES
   standby/checks.c standby/checks_files.c standby/promise.c standby/routers.c
   vms/attachments.c vms/firewall.c vms/health_check.c vms/holds.c vms/home.c vms/hotplug.c vms/pause.c vms/system_disk.c vms/macs.c vms/migration.c vms/network_view.c vms/networks.c vms/nic_options.c
   vms/passthrough.c vms/placement.c vms/placement_admission.c vms/platform.c vms/qos.c vms/restart.c vms/screen.c
-  vms/shutdown.c vms/start_stamp.c vms/subnets.c
+  vms/shutdown.c vms/site_zone.c vms/start_stamp.c vms/subnets.c
   LINK kedge_devices kedge_image kedge_job kedge_migration kedge_pki kedge_power kedge_resource)

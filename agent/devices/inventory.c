@@ -8,10 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #define USB_HUB    9
 #define PCI_BRIDGE 6
+
+static constexpr unsigned PSEUDO_TERMINAL = 136; /* the major number of /dev/pts, which sysfs does not list */
 
 /* "" if it is missing. A USB device chooses its own strings. */
 static void read_text(int dir, const char *name, char *ret, size_t size)
@@ -187,6 +190,25 @@ void inventory_locate(const struct hardware *h, struct hypervisor_hostdev *ret)
 	(void)snprintf(ret->path, sizeof ret->path, "/dev/vfio/%s", h->group);
 }
 
+/* Returns whether hardware is behind the character device @number. Linux creates /dev/ttyS0 to ttyS3 in any case, with
+ * the type 0 where it has found no UART. The port is not opened, because that raises DTR, which resets some devices. */
+static bool has_hardware(dev_t number)
+{
+	char path[64];
+	struct buf type = {};
+	bool has_no_uart;
+
+	if (major(number) == PSEUDO_TERMINAL || access("/sys/dev/char", F_OK) < 0)
+		return true;
+	(void)snprintf(path, sizeof path, "/sys/dev/char/%u:%u", major(number), minor(number));
+	if (access(path, F_OK) < 0)
+		return false;
+	(void)snprintf(path, sizeof path, "/sys/dev/char/%u:%u/type", major(number), minor(number));
+	has_no_uart = file_read(path, 4096, &type, nullptr) == 0 && type.len > 0 && type.data[0] == '0';
+	buf_free(&type);
+	return !has_no_uart;
+}
+
 /* The inode tells an adapter that was plugged in again. */
 bool inventory_locate_serial(const char *path, struct hypervisor_hostdev *ret, char ret_problem[REASON_BYTES_MAX])
 {
@@ -195,7 +217,12 @@ bool inventory_locate_serial(const char *path, struct hypervisor_hostdev *ret, c
 	bool found = real && strlen(real) < sizeof ret->path && stat(real, &st) == 0 && S_ISCHR(st.st_mode);
 
 	ret->is_serial = true;
-	if (found) {
+	if (found && !has_hardware(st.st_rdev)) {
+		(void)snprintf(ret_problem, REASON_BYTES_MAX,
+			       "the serial port %.60s has no hardware; enable it in the BIOS, or correct the path",
+			       path);
+		found = false;
+	} else if (found) {
 		memcpy(ret->path, real, strlen(real));
 		ret->device = (uint32_t)st.st_ino;
 	} else {

@@ -327,9 +327,9 @@ void cards_set_static(struct cards *c, bool lan_lacks_dhcp)
 	lan_set_static(c->lan, lan_lacks_dhcp);
 }
 
-void cards_start_tests(struct cards *c, node_set_t peers)
+void cards_start_tests(struct cards *c, node_set_t peers, bool is_thorough)
 {
-	lan_set_peers(c->lan, peers);
+	lan_set_peers(c->lan, peers, is_thorough);
 }
 
 void cards_set_faults(struct cards *c, const struct network_fault *faults, size_t n)
@@ -345,6 +345,8 @@ static void add_tests(struct cards *c, size_t i, struct peer_wait *w)
 	const struct lan_upstream upstream = lan_upstream(c->lan);
 
 	w->is_dhcp = finding.is_dhcp;
+	w->is_lossy = finding.is_lossy && w->is_unanswered;
+	w->is_untried = finding.is_untried;
 	if (i == c->n_networks)
 		return;
 	w->unreached = finding.unreached;
@@ -369,7 +371,7 @@ void cards_doubts(struct cards *c, struct buf *ret)
 		w.no_carrier = lan_network_is_unplugged(c->lan, i);
 		(void)snprintf(w.object, sizeof w.object, "%s", i < c->n_networks ? c->networks[i].name : "lan");
 		add_tests(c, i, &w);
-		if (w.text[0] || w.unreached || w.lacks)
+		if (w.text[0] || w.unreached || w.lacks || w.is_untried)
 			message_encode(&peer_wait_type, &w, ret);
 	}
 }

@@ -74,8 +74,8 @@ void cards_set_networks(struct cards *c, const struct lan_network *networks, siz
 void cards_set_unused(struct cards *c, bool lan_is_unused);
 /* No DHCP server is expected in `lan`. */
 void cards_set_static(struct cards *c, bool lan_lacks_dhcp);
-/* @peers: the nodes to which this one is connected now. */
-void cards_start_tests(struct cards *c, node_set_t peers);
+/* @peers: the nodes to which this one is connected now. @is_thorough: the cluster has FEATURE_CLIENT_TRIALS. */
+void cards_start_tests(struct cards *c, node_set_t peers, bool is_thorough);
 
 /* A part of a network that a feature provides, such as its VPN, does not work on this node. */
 struct network_fault {

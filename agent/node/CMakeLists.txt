@@ -1,5 +1,6 @@
 # What decides is compiled into the simulator too, which plants bugs in it.
 kedge_library(node SOURCES
+  cluster_time.c
   node.c
   node_admission.c
   node_departure.c

@@ -15,6 +15,11 @@ struct node;
 void node_links_measure(struct node *n, bool (*read)(void *ctx, node_id_t node, struct net_segments *ret), void *ctx);
 /* Packets for @node go to the router with the address @mac, or directly if that is 0. */
 void node_links_set_hop(struct node *n, node_id_t node, uint64_t mac);
+/* This node's interfaces have these @count MAC addresses. */
+static constexpr size_t NODE_MACS_MAX = 16;
+void node_links_set_macs(struct node *n, const uint64_t *macs, size_t count);
+/* On both loops of the leader: whether @node has reported @mac as one of its own. */
+bool node_has_mac(const struct node *n, node_id_t node, uint64_t mac);
 /* Any frame has come from @from. */
 void node_links_heard(struct node *n, node_id_t from);
 /* On both loops of the leader: the share of packets that is lost at the port of @node, in thousandths; 0: no loss

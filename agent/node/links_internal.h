@@ -10,6 +10,7 @@
 struct node_links {
 	struct link_meter meters[NODES_MAX + 1];
 	uint64_t next_hops[NODES_MAX + 1];
+	char macs[PEER_MACS_BYTES];
 	usec_t next_measure;
 	struct link_contact {
 		usec_t heard_at;

@@ -3,6 +3,7 @@
 #ifndef KEDGE_NODE_NODE_INTERNAL_H
 #define KEDGE_NODE_NODE_INTERNAL_H
 
+#include "agent/node/cluster_time.h"
 #include "agent/node/relocation.h"
 #include "agent/node/node.h"
 #include "agent/node/risk.h"
@@ -294,6 +295,7 @@ struct node {
 	struct node_evidence *evidence;
 	struct store_standing *standings; /* by node ID */
 	struct own_outage outage;
+	struct node_clock clock;
 	node_set_t in_maintenance; /* node_set_maintenance() */
 
 	struct instance *instances;
@@ -510,6 +512,8 @@ void node_networks_refresh(struct node *n, bool vms_are_new);
 network_set_t node_lacks(const struct node *n, node_id_t node);
 /* Those in which its guests would not be heard. */
 network_set_t node_doubts(const struct node *n, node_id_t node);
+network_set_t node_untried(const struct node *n, node_id_t node);
+const char *node_network_name(const struct node *n, network_set_t networks); /* of the first; NULL: none */
 /* Without those in which no other node answers: there, the others may be at fault. */
 network_set_t node_certain_doubts(const struct node *n, node_id_t node);
 /* The leader has received the doubts of @node. */

@@ -132,8 +132,9 @@ static void receive_stopped(struct node *n, node_id_t from, const struct peer_st
 	v->end = node_read_end(n, from, m);
 	if (v->not_before_gen != row->gen) {
 		v->not_before_gen = row->gen;
-		v->not_before =
-			m->failed ? now_of(n) + scheduler_backoff(store_fails_next(row, n->env.wall(n->env.ctx))) : 0;
+		v->not_before = 0;
+		if (m->failed && !m->is_outage)
+			v->not_before = now_of(n) + scheduler_backoff(store_fails_next(row, n->env.wall(n->env.ctx)));
 	}
 }
 
@@ -301,8 +302,8 @@ void node_leader_propose(struct node *n, const struct store_vm *row, struct buf 
 static void submit(struct node *n, const struct store_vm *row, const struct scheduler_move *move)
 {
 	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader"};
-	struct command_move c = {.to = move->to, .gen = row->gen, .failed = move->failed};
 	struct leader_vm *v = node_leader_vm(n, row);
+	struct command_move c = {.to = move->to, .gen = row->gen, .failed = move->failed && !v->is_outage};
 	struct buf entry = {0}, bodies = {0};
 
 	memcpy(c.vm, row->spec.name, sizeof c.vm);
@@ -383,6 +384,15 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 	free(vms);
 }
 
+/* Returns the time for a grant to @node. A witness has no guests, and its line may be metered. */
+static usec_t time_for(const struct node *n, node_id_t node)
+{
+	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes && n->clock.is_agreed; row++)
+		if (row->node == node && !store_node_is_witness(row))
+			return n->env.wall(n->env.ctx);
+	return 0;
+}
+
 static void grants_step(struct node *n, const struct consensus_view *raft)
 {
 	struct peer_lease_round ping;
@@ -392,6 +402,7 @@ static void grants_step(struct node *n, const struct consensus_view *raft)
 	if (lease_leader_round(&n->leader, raft, n->config.self, now_of(n), &ping))
 		send_to_voters(n, raft, &peer_lease_ping_type, &ping);
 	while (lease_leader_grant(&n->leader, raft, n->config.self, &to, &grant)) {
+		grant.wall = time_for(n, to);
 		node_send(n, to, &peer_lease_grant_type, &grant);
 		lease_leader_granted(&n->leader, to, &n->voter, now_of(n)); /* L7 */
 	}

@@ -63,6 +63,10 @@ void node_lease_granted(struct node *n, const struct peer_lease_grant *grant)
 		return;
 	if (!lease_node_grant(&n->lease, grant, now_of(n), &deadline))
 		return;
+	if (grant->wall) {
+		n->clock.wall = grant->wall;
+		n->clock.granted_at = now_of(n);
+	}
 	node_note_contacts(n);
 	node_outage_granted(n);
 	deadline = n->env.page_time(n->env.ctx, deadline);

@@ -15,6 +15,7 @@
 #define VERDICT_FOR    (60 * USEC_PER_SEC)
 #define BETTER_FOR     (5 * USEC_PER_SEC) /* doubles with each recent handover, */
 #define HANDOVERS_MAX  7                  /* up to about ten minutes */
+#define MAC_BYTES      14                 /* in a report, with a space and a NUL */
 #define HANDOVERS_FOR  (3600 * USEC_PER_SEC)
 
 #define F(kind, field) MESSAGE_FIELD(struct link_report, kind, field)
@@ -59,13 +60,36 @@ void node_links_measure(struct node *n, bool (*read)(void *ctx, node_id_t node, 
 	}
 }
 
+static void format_mac(uint64_t mac, char ret[MAC_BYTES])
+{
+	(void)snprintf(ret, MAC_BYTES, "%012llx ", (unsigned long long)mac & 0xffffffffffff);
+}
+
 void node_links_set_hop(struct node *n, node_id_t node, uint64_t mac)
 {
 	n->links->next_hops[node] = mac;
 }
 
+void node_links_set_macs(struct node *n, const uint64_t *macs, size_t count)
+{
+	static_assert(NODE_MACS_MAX * (MAC_BYTES - 1) < PEER_MACS_BYTES);
+	CHECK(count <= NODE_MACS_MAX);
+	n->links->macs[0] = '\0';
+	for (size_t i = 0; i < count; i++)
+		format_mac(macs[i], n->links->macs + i * (MAC_BYTES - 1));
+}
+
+bool node_has_mac(const struct node *n, node_id_t node, uint64_t mac)
+{
+	char text[MAC_BYTES];
+
+	format_mac(mac, text);
+	return strstr(n->leader_nodes[node].info.macs, text) != nullptr;
+}
+
 void node_links_report(struct node *n, struct buf *ret)
 {
+	memcpy(n->info.macs, n->links->macs, sizeof n->info.macs);
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		struct link_report report = link_meter_report(&n->links->meters[node], node, now_of(n));
 

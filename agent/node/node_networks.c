@@ -90,6 +90,16 @@ void node_network_problem(const struct node *n, node_id_t node, const char *netw
 		(void)find(doubts_of(n, node), network, ret);
 }
 
+/* Returns whether a verdict on another node explains the frames that @node loses. Otherwise, the healthy one of two nodes
+ * would look no better, and no VM would leave the bad port (L74). */
+static bool is_other_port_bad(const struct node *n, node_id_t node)
+{
+	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++)
+		if (row->node != node && node_verdict(n, row->node, UNRELIABLE_LINK))
+			return !node_verdict(n, node, UNRELIABLE_LINK);
+	return false;
+}
+
 /* All nodes list the networks in one order, so each node's reports are read once. */
 void node_judge_doubts(struct node *n, node_id_t node, struct message_bin reports)
 {
@@ -116,7 +126,9 @@ void node_judge_doubts(struct node *n, node_id_t node, struct message_bin report
 			others.nodes[row->node].unheard = theirs.unheard;
 		}
 		network_faults_judge(&w, node, &others);
-		if (w.text[0] || w.unreached)
+		if (w.is_lossy && is_other_port_bad(n, node))
+			w.text[0] = '\0';
+		if (w.text[0] || w.unreached || w.is_untried)
 			message_encode(&peer_wait_type, &w, judged);
 	}
 }
@@ -198,16 +210,32 @@ network_set_t node_certain_doubts(const struct node *n, node_id_t node)
 	return node_doubts(n, node) & ~reported(n, &n->leader_nodes[node].doubts, ONLY_UNANSWERED);
 }
 
+network_set_t node_untried(const struct node *n, node_id_t node)
+{
+	network_set_t networks = 0;
+	struct peer_wait w;
+
+	for (size_t at = 0; next_report(&n->leader_nodes[node].doubts, &at, &w);)
+		networks |= w.is_untried ? bit_of(n, w.object) : 0;
+	return networks;
+}
+
+const char *node_network_name(const struct node *n, network_set_t networks)
+{
+	for (size_t bit = 0; bit <= n->n_networks; bit++)
+		if (networks & NETWORK_BIT(bit))
+			return name_of(n, bit);
+	return NULL;
+}
+
 const char *node_doubted_network(const struct node *n, node_id_t node, network_set_t networks,
 				 char ret_problem[REASON_BYTES_MAX])
 {
-	networks &= node_doubts(n, node);
-	for (size_t bit = 0; bit <= n->n_networks; bit++)
-		if (networks & NETWORK_BIT(bit)) {
-			node_network_problem(n, node, name_of(n, bit), ret_problem);
-			return name_of(n, bit);
-		}
-	return NULL;
+	const char *name = node_network_name(n, networks & node_doubts(n, node));
+
+	if (name)
+		node_network_problem(n, node, name, ret_problem);
+	return name;
 }
 
 /* Seldom does a node lack one, and then it is looked up once for each state. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Predicts whether a quorum survives a failure (L93). A fresh lease shows only that a member reaches the present
  * leader. So each surviving host that votes is tried as the next leader: it needs links to a majority of the voters,
- * and to every other surviving host. A link counts if each host at its ends reports it, and if no VM on a failed node
- * routes it. A witness reports too rarely to be asked. */
+ * and to every other surviving host. A link counts if each host at its ends reports it, and if neither a failed node
+ * nor a VM on one routes it. A witness reports too rarely to be asked. */
 #include "agent/node/node_internal.h"
 
 #define SETTLED_AFTER (5 * USEC_PER_SEC) /* a link that has been down for less may be reconnecting */
@@ -90,14 +90,14 @@ node_set_t node_missing_links(struct node *n, node_id_t node)
 	return missing;
 }
 
-static const struct store_vm *failing_router(const struct survivors *s, node_id_t a, node_id_t b)
+static const struct routed_link *failing_route(const struct survivors *s, node_id_t a, node_id_t b)
 {
 	for (size_t i = 0; s->routed && i < s->routed->n; i++) {
 		const struct routed_link *link = &s->routed->v[i];
 
 		if ((node_set_of(link->from) | node_set_of(link->to)) == (node_set_of(a) | node_set_of(b)) &&
-		    s->failed & node_set_of(link->router->owner))
-			return link->router;
+		    s->failed & node_set_of(link->host))
+			return link;
 	}
 	return NULL;
 }
@@ -106,15 +106,16 @@ static const struct store_vm *failing_router(const struct survivors *s, node_id_
 static struct promise judge_member(const struct node *n, const struct survivors *s, node_id_t leader, node_id_t member)
 {
 	enum promise_answer link = member == leader ? PROMISE_YES : judge_link(n, s, leader, member);
-	const struct store_vm *router = failing_router(s, leader, member);
+	const struct routed_link *route = failing_route(s, leader, member);
 	const char *a = name_of(n, leader), *b = name_of(n, member);
 	struct promise p = {0};
 
 	if (link == PROMISE_NO)
 		promise_limit(&p, link, NULL, NULL, leader, LOSES_QUORUM "%s cannot reach %s", a, b);
-	if (router)
-		promise_limit(&p, PROMISE_NO, NULL, NULL, leader, LOSES_QUORUM "%s reaches %s through vm %s", a, b,
-			      router->spec.name);
+	if (route)
+		promise_limit(&p, PROMISE_NO, NULL, NULL, leader, LOSES_QUORUM "%s reaches %s through %s %s", a, b,
+			      route->router ? "vm" : "node",
+			      route->router ? route->router->spec.name : name_of(n, route->host));
 	if (s->voters & node_set_of(member) && n->leader_nodes[member].info.lacks_inodes & FILE_SYSTEM_HOME)
 		promise_limit(&p, PROMISE_NO, NULL, NULL, member, LOSES_QUORUM "%s has no free inodes", b);
 	promise_limit(&p, link, NULL, NULL, leader, "%s has not connected to %s yet", a, b);

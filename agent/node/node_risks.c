@@ -17,14 +17,19 @@ void node_judge_fate(struct node *n, size_t vm, enum scheduler_fate fate, node_i
 	const struct rehearsal *last = node_find_rehearsal(n, target, kind, name);
 	char problem[REASON_BYTES_MAX];
 	struct store_node node = {0};
-	const char *network;
+	const char *network, *untried;
 
 	CHECK(vm < n->n_vms);
 	if (fate == SCHEDULER_ALL_GO_ON)
 		return;
 	(void)store_node(n->config.store, target, &node);
 	network = fate == SCHEDULER_UNHEARD ? node_doubted_network(n, target, n->vm_networks[vm], problem) : NULL;
-	if (fate == SCHEDULER_UNVERIFIED)
+	untried = node_network_name(n, n->vm_networks[vm] & node_untried(n, target));
+	if (fate == SCHEDULER_UNVERIFIED && untried)
+		promise_limit(p, PROMISE_UNVERIFIED, kind, name, target,
+			      "node %s could not try network %s of vm %s, because no other node has answered there",
+			      node.name, untried, name);
+	else if (fate == SCHEDULER_UNVERIFIED)
 		promise_limit(p, PROMISE_UNVERIFIED, kind, name, target, "node %s has not rehearsed vm %s yet",
 			      node.name, name);
 	else if (fate == SCHEDULER_CANNOT_START && last)

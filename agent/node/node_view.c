@@ -97,6 +97,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.lacks = node_lacks(n, n->nodes[i].node),
 			.unplugged = node_unplugged(n, n->nodes[i].node),
 			.doubts = node_doubts(n, n->nodes[i].node),
+			.untried = node_untried(n, n->nodes[i].node),
 			.disk_free = l->info.disk_free,
 			.unpromised = node_unpromised(l),
 			.replicas = l->replicas,
@@ -112,7 +113,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 		view_standing(n, raft, &n->nodes[i], &ret[i]);
 		node_pools_view(n, &ret[i]);
 		node_view_cuts(n, &ret[i]);
-		lacking |= ret[i].lacks | ret[i].doubts;
+		lacking |= ret[i].lacks | ret[i].doubts | ret[i].untried;
 	}
 	scheduler_shun_failing_disks(ret, n->n_nodes);
 	node_networks_know(n, lacking);

@@ -31,10 +31,11 @@ const struct node_reach *node_reach(const struct node *n, node_id_t node);
 /* Returns the members to which the host @node has had no link for some seconds, although both have a lease. */
 node_set_t node_missing_links(struct node *n, node_id_t node);
 
-/* A link between two members that passes through a VM. */
+/* A link between two members that passes through a third node, or through a VM on one. */
 struct routed_link {
 	node_id_t from, to;
-	const struct store_vm *router;
+	node_id_t host;
+	const struct store_vm *router; /* NULL: the host itself routes */
 };
 
 struct routed_links {

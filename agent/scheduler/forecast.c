@@ -161,12 +161,16 @@ enum scheduler_fate scheduler_forecast_fate(const struct scheduler_forecast *f, 
 enum scheduler_fate scheduler_takeover_fate(const struct scheduler_view *view, const struct scheduler_vm *vm,
 					    node_id_t to)
 {
+	bool is_unverified = vm->unverified & node_set_of(to);
+
 	if (vm->cannot_start & node_set_of(to))
 		return SCHEDULER_CANNOT_START;
-	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++)
+	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
 		if (node->node == to && vm->networks & (node->doubts | node->unplugged))
 			return SCHEDULER_UNHEARD;
-	return vm->unverified & node_set_of(to) ? SCHEDULER_UNVERIFIED : SCHEDULER_ALL_GO_ON;
+		is_unverified |= node->node == to && vm->networks & node->untried;
+	}
+	return is_unverified ? SCHEDULER_UNVERIFIED : SCHEDULER_ALL_GO_ON;
 }
 
 const char *scheduler_fate_text(enum scheduler_fate fate)

@@ -44,6 +44,7 @@ struct scheduler_node {
 	network_set_t doubts; /* and those in which they would not be heard: they are placed elsewhere if they can be */
 	network_set_t unplugged; /* those of both whose uplink has no carrier: running VMs move away if they can */
 	network_set_t cuts;      /* those of @doubts whose only fault is that the overlay to @cut_from is cut */
+	network_set_t untried;   /* those in which no trial has shown that they would be heard */
 	node_set_t cut_from;
 	bool unsound;        /* its engine cannot be relied on: disks are led and placed elsewhere if they can be */
 	uint64_t disk_free;  /* bytes for replicas */
@@ -334,7 +335,7 @@ enum scheduler_fate {
 	/* It would be placed on a node, */
 	SCHEDULER_CANNOT_START, /* whose rehearsal has failed */
 	SCHEDULER_UNHEARD,      /* where one of its networks does not work */
-	SCHEDULER_UNVERIFIED,   /* that has not rehearsed it yet; this is no loss */
+	SCHEDULER_UNVERIFIED,   /* that has not rehearsed it, or tried its networks; this is no loss */
 };
 
 /* ---- placement rules ---- */

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #define VMS_IN_TITLE         3
 #define VMS_IN_TEXT          30
@@ -39,13 +38,12 @@ const char *notice_severity(const struct notice *n)
 
 const struct calendar_zone *notice_zone(const struct notification_spec *to)
 {
-	char path[PATH_BYTES_MAX] = "";
-	const char *name;
+	char own[CALENDAR_ZONE_BYTES_MAX];
 
 	if (to->time_zone[0])
 		return calendar_zone_find(to->time_zone);
-	name = readlink("/etc/localtime", path, sizeof path - 1) > 0 ? strstr(path, "zoneinfo/") : NULL;
-	return name ? calendar_zone_find(name + strlen("zoneinfo/")) : NULL;
+	calendar_zone_own(own);
+	return calendar_zone_find(own);
 }
 
 void notice_local_time(const struct notification_spec *to, usec_t wall, char ret[NOTICE_TIME_BYTES])

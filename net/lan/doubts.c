@@ -4,9 +4,11 @@
 #include "net/lan/lan_internal.h"
 
 #include "net/lan/bridge.h"
+#include "net/lan/inspect.h"
 #include "net/lan/passage.h"
 
 #include <arpa/inet.h>
+#include <net/ethernet.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -14,6 +16,7 @@
 #define TRY_AGAIN (10 * USEC_PER_SEC) /* where packets were dropped, and to look for a change */
 #define PASSES    2                   /* an inconclusive probe passes too */
 #define FAILURES  3
+#define PROBE_NIC 99                         /* no VM has so many, so a VM may have a network's name */
 #define REPEAT    (USEC_PER_SEC * 12 * 3600) /* although nothing has changed */
 
 /* ---- the firewall ---- */
@@ -185,26 +188,34 @@ void lan_doubt_place(struct lan *lan, const struct lan_network *n, const struct 
 			card, card);
 	else if (place->is_bridge && is_dropped(lan, n, place))
 		(void)snprintf(ret, REASON_BYTES_MAX,
-			       "the host firewall drops traffic forwarded on '%s'; with Docker: iptables -I "
-			       "DOCKER-USER -i %s -j "
-			       "ACCEPT, and the same with -o",
+			       "the host firewall drops traffic forwarded on '%s'; allow both ways (ufw route; "
+			       "Docker: iptables -I DOCKER-USER -i %s -j ACCEPT)",
 			       card, card);
 }
 
-/* Where a guest's port is in another VLAN than the bridge itself, the node cannot call as a guest. */
-void lan_add_call(const struct lan_network *n, const struct lan_place *place, bool is_silent,
+/* Nodes that share a machine cannot hear each other, so theirs would never be verified. */
+void lan_add_call(const struct lan *lan, const struct lan_network *n, const struct lan_place *place, bool is_silent,
 		  struct calls_place *places, size_t *n_places)
 {
+	bool is_thorough = lan->is_thorough && !lan_is_loopback(lan->listen);
 	struct calls_place *p = &places[*n_places];
+	struct inspect_link link;
 
-	if (n->number || place->vlan)
+	if (n->number || (place->vlan && !is_thorough))
 		return;
+	link = inspect_link(place->card);
 	++*n_places;
 	memset(p, 0, sizeof *p);
 	(void)snprintf(p->network, sizeof p->network, "%s", n->name);
 	(void)snprintf(p->card, sizeof p->card, "%s", place->card);
-	p->index = if_nametoindex(place->card);
+	(void)snprintf(p->mac, sizeof p->mac, "%s", link.mac);
+	if (place->vlan)
+		lan_device(lan->run, n->name, PROBE_NIC, p->tap);
+	p->index = link.index;
+	p->mtu = link.mtu < ETH_DATA_LEN ? link.mtu : ETH_DATA_LEN;
+	p->vlan = place->vlan;
 	p->is_bridge = place->is_bridge;
 	p->is_lan = n->is_lan;
 	p->is_silent = is_silent;
+	p->is_thorough = is_thorough;
 }

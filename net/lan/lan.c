@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <arpa/inet.h>
+#include <netinet/ether.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -248,6 +249,19 @@ static void open_tables(struct lan *lan)
 		lan->next_tables_open = tables_open(lan->run) ? USEC_INFINITY : now + TABLES_RETRY;
 }
 
+static bool has_guest_cb(void *ctx, const uint8_t mac[6])
+{
+	struct lan *lan = ctx;
+	struct ether_addr own;
+	bool found = false;
+
+	lan_lock(lan);
+	for (const struct card *card = lan->cards; card && !found; card = card->next)
+		found = ether_aton_r(card->mac, &own) && memcmp(&own, mac, sizeof own) == 0;
+	lan_unlock(lan);
+	return found;
+}
+
 struct lan *lan_open(const char *root, const char *listen, void (*notify)(void *ctx), void *ctx)
 {
 	struct lan *lan = xcalloc(1, sizeof *lan);
@@ -261,7 +275,7 @@ struct lan *lan_open(const char *root, const char *listen, void (*notify)(void *
 	CHECK(lan->wake >= 0);
 	CHECK(pthread_mutex_init(&lan->lock, NULL) == 0);
 	open_tables(lan);
-	lan->calls = calls_open();
+	lan->calls = calls_open((struct calls_guests){has_guest_cb, lan});
 	CHECK(pthread_create(&lan->thread, NULL, thread_main, lan) == 0);
 	return lan;
 }
@@ -386,27 +400,39 @@ void lan_network_problem(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
 	lan_unlock(lan);
 }
 
-bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
+static struct calls_finding finding_of_calls(struct lan *lan, size_t i)
 {
 	char network[NAME_BYTES_MAX] = "lan";
 
 	lan_lock(lan);
-	memcpy(ret, lan->doubts[i], REASON_BYTES_MAX);
 	if (i < lan->n_networks)
 		memcpy(network, lan->networks[i].name, sizeof network);
 	lan_unlock(lan);
+	return calls_finding(lan->calls, network);
+}
+
+bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
+{
+	const struct calls_finding calls = finding_of_calls(lan, i);
+
+	lan_lock(lan);
+	memcpy(ret, lan->doubts[i], REASON_BYTES_MAX);
+	lan_unlock(lan);
 	if (ret[0])
 		return false;
-	calls_doubt(lan->calls, network, ret);
+	memcpy(ret, calls.doubt, sizeof calls.doubt);
 	return ret[0] != '\0';
 }
 
 struct lan_finding lan_network_finding(struct lan *lan, size_t i)
 {
+	const struct calls_finding calls = finding_of_calls(lan, i);
 	struct lan_finding ret;
 
 	lan_lock(lan);
 	ret = lan->findings[i];
+	ret.is_lossy = calls.is_lossy;
+	ret.is_untried = calls.is_untried;
 	lan_unlock(lan);
 	return ret;
 }
@@ -421,9 +447,10 @@ struct lan_upstream lan_upstream(struct lan *lan)
 	return ret;
 }
 
-void lan_set_peers(struct lan *lan, node_set_t peers)
+void lan_set_peers(struct lan *lan, node_set_t peers, bool is_thorough)
 {
 	lan->peers = peers;
+	lan->is_thorough = is_thorough;
 }
 
 void lan_set_static(struct lan *lan, bool lacks_dhcp)

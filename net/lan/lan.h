@@ -176,6 +176,7 @@ bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX]);
 /* The rest of what this node has found out about a network. It takes the other nodes' findings to judge it. */
 struct lan_finding {
 	bool is_dhcp;                  /* the doubt is that guests get no lease */
+	bool is_lossy, is_untried;     /* as in struct calls_finding */
 	node_set_t unreached, unheard; /* overlay traffic is lost with these nodes, and from these */
 	uint16_t port;                 /* UDP, of the overlay */
 };
@@ -191,8 +192,9 @@ struct lan_upstream {
 struct lan_finding lan_network_finding(struct lan *lan, size_t i);
 /* [loop] All is unknown while no network has a gateway. */
 struct lan_upstream lan_upstream(struct lan *lan);
-/* [loop] The overlays are tested with @peers: the nodes to which this one is connected. */
-void lan_set_peers(struct lan *lan, node_set_t peers);
+/* [loop] The networks are tested with @peers: the nodes to which this one is connected. @is_thorough: the cluster has
+ * FEATURE_CLIENT_TRIALS. */
+void lan_set_peers(struct lan *lan, node_set_t peers, bool is_thorough);
 /* [loop] No DHCP server is expected in `lan`. */
 void lan_set_static(struct lan *lan, bool lacks_dhcp);
 /* [loop] Whether the uplink of that network is down or has no carrier. */

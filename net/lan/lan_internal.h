@@ -108,7 +108,7 @@ struct lan {
 	bool knows_guests;     /* @has_guests, read before this iteration's cards */
 	pthread_mutex_t lock;  /* of what follows */
 	_Atomic bool stopping;
-	_Atomic bool is_balancing, lacks_dhcp;
+	_Atomic bool is_balancing, lacks_dhcp, is_thorough;
 	_Atomic node_set_t peers;
 	struct lan_finding findings[NETWORKS_MAX + 1];
 	struct lan_upstream upstream;
@@ -189,7 +189,7 @@ void lan_doubt_gateway(struct lan *lan, const struct lan_network *n, const struc
 bool lan_doubt_leases(struct lan *lan, const struct lan_network *n, const struct lan_place *place,
 		      char ret[REASON_BYTES_MAX]);
 /* The nodes call each other there, if they can. */
-void lan_add_call(const struct lan_network *n, const struct lan_place *place, bool is_silent,
+void lan_add_call(const struct lan *lan, const struct lan_network *n, const struct lan_place *place, bool is_silent,
 		  struct calls_place *places, size_t *n_places);
 
 /* networks.c: when the thread has ended; devices stay. */

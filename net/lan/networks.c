@@ -283,13 +283,13 @@ void lan_look_at_networks(struct lan *lan, bool is_tick)
 		look.is_unplugged = rc == 0 ? lacks_carrier(&networks[i], &place, look.doubt) : rc == -ENETDOWN;
 		if (rc == 0 && !look.is_unplugged) {
 			test_network(lan, &look, &place, is_tick);
-			lan_add_call(&networks[i], &place, i == n && is_unused, calls, &n_calls);
+			lan_add_call(lan, &networks[i], &place, i == n && is_unused, calls, &n_calls);
 		}
 		keep_found(lan, i, rc < 0 ? e->text : "", &look);
 		has_gateway |= lan_has_gateway(&networks[i]);
 		resolver = resolver ? resolver : look.resolver;
 	}
-	calls_set(lan->calls, calls, n_calls);
+	calls_set(lan->calls, calls, n_calls, overlay_peers(lan) != 0);
 	if (is_tick)
 		test_upstream(lan, has_gateway, resolver);
 }

@@ -2,7 +2,9 @@
  * Asks the kernel for the route to an address, and then for the neighbour entry of that route's gateway. */
 #include "net/lan/next_hop.h"
 
+#include <ifaddrs.h>
 #include <linux/if_ether.h>
+#include <linux/if_packet.h>
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
 #include <netinet/in.h>
@@ -89,6 +91,42 @@ uint64_t lan_next_hop(const struct sockaddr_storage *own, const struct sockaddr_
 			sizeof(struct ndmsg), &l.gateway, NULL);
 	nl_socket_free(sock);
 	return l.mac;
+}
+
+/* Every guest's device has a link-local address. An IPv4 address may have a label, as in "eth0:1". */
+static bool has_address(const struct ifaddrs *all, const char *name)
+{
+	for (const struct ifaddrs *i = all; i; i = i->ifa_next) {
+		const struct sockaddr_in6 *a = (const void *)i->ifa_addr;
+
+		if (a &&
+		    (a->sin6_family == AF_INET ||
+		     (a->sin6_family == AF_INET6 && !IN6_IS_ADDR_LINKLOCAL(&a->sin6_addr))) &&
+		    strcspn(i->ifa_name, ":") == strlen(name) && strncmp(i->ifa_name, name, strlen(name)) == 0)
+			return true;
+	}
+	return false;
+}
+
+size_t lan_own_macs(uint64_t *ret, size_t max)
+{
+	struct ifaddrs *all;
+	size_t n = 0;
+
+	if (getifaddrs(&all) < 0)
+		return 0;
+	for (const struct ifaddrs *i = all; i && n < max; i = i->ifa_next) {
+		const struct sockaddr_ll *link = (const void *)i->ifa_addr;
+		uint64_t mac = 0;
+
+		for (size_t k = 0; link && link->sll_family == AF_PACKET && link->sll_halen == ETH_ALEN && k < ETH_ALEN;
+		     k++)
+			mac = mac << 8 | link->sll_addr[k];
+		if (mac && has_address(all, i->ifa_name))
+			ret[n++] = mac;
+	}
+	freeifaddrs(all);
+	return n;
 }
 
 uint64_t lan_mac_number(const char *text)

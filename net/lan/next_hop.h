@@ -11,6 +11,9 @@
  * unknown. */
 uint64_t lan_next_hop(const struct sockaddr_storage *own, const struct sockaddr_storage *peer);
 
+/* [worker] Lists up to @max MAC addresses of this machine's interfaces that have an IP address, in that form. */
+size_t lan_own_macs(uint64_t *ret, size_t max);
+
 /* [any] Returns the MAC address @text in that form. */
 uint64_t lan_mac_number(const char *text);
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Packets that go the way of a guest's. */
+ * Packets that go the way of a guest's: the first of a TCP connection, and a UDP datagram. Firewalls that forward
+ * neither often forward a ping. Their ports are those of HTTPS and DNS, which a selective firewall is most likely to
+ * allow. */
 #include "net/lan/passage.h"
 
 #include "net/lan/bridge.h"
@@ -12,11 +14,13 @@
 #include <fcntl.h>
 #include <linux/if_packet.h>
 #include <netinet/ether.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#define HTTPS_PORT 443
 #define HEADER     10 /* before each frame of a tap */
 #define MARK_BYTES 16
 #define TRIES      3
@@ -37,11 +41,15 @@ struct packet {
 	size_t n;
 };
 
-static struct packet ping(const char *sender, const char *receiver, const char *from)
+static struct packet build(enum frame_kind kind, const char *sender, const char *receiver, const char *from)
 {
 	uint8_t mark[MARK_BYTES];
-	struct lan_frame f = {
-		.kind = FRAME_ECHO, .from_port = (uint16_t)random_u64(), .payload = mark, .payload_bytes = sizeof mark};
+	struct lan_frame f = {.kind = kind,
+			      .from_port = (uint16_t)(0xc000 | random_u64()),
+			      .to_port = kind == FRAME_TCP ? HTTPS_PORT : DNS_PORT,
+			      .tcp_flags = TH_SYN,
+			      .payload = mark,
+			      .payload_bytes = sizeof mark};
 	struct packet packet = {0};
 
 	random_bytes(mark, sizeof mark);
@@ -114,11 +122,14 @@ static bool arrives(const struct passage *p, int tap, const struct packet *packe
 }
 
 /* What is no IP passes every firewall: it tells whether the bridge works at all, and shall arrive at @near. */
-static bool passes(const struct passage *p, int tap, const struct packet *packet, const char *near, const char *far)
+static bool passes(const struct passage *p, int tap, const char *receiver, const char *from, const char *near,
+		   const char *far)
 {
-	const struct packet other = without_ip(*packet);
+	const struct packet tcp = build(FRAME_TCP, macs[0], receiver, from),
+			    udp = build(FRAME_UDP, macs[0], receiver, from), other = without_ip(udp);
 
-	return !arrives(p, tap, &other, near, AT_ALL) || arrives(p, tap, packet, far, TRIES);
+	return !arrives(p, tap, &other, near, AT_ALL) ||
+	       (arrives(p, tap, &tcp, far, TRIES) && arrives(p, tap, &udp, far, TRIES));
 }
 
 /* Returns the guest's end of the port, which is up, or a negative errno. */
@@ -173,8 +184,7 @@ uint64_t passage_version(const char *bridge)
 /* The first frame tells the bridge where the second port is. */
 bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 {
-	const struct packet hello = without_ip(ping(macs[1], NOWHERE, EXAMPLE)),
-			    packet = ping(macs[0], macs[1], EXAMPLE);
+	const struct packet hello = without_ip(build(FRAME_UDP, macs[1], NOWHERE, EXAMPLE));
 	int fds[2] = {-1, -1};
 	bool ret = true;
 
@@ -183,7 +193,7 @@ bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 	for (size_t i = 0; i < 2; i++)
 		fds[i] = plug(p, i, bridge, vlan);
 	if (fds[0] >= 0 && fds[1] >= 0 && send_packet(fds[1], &hello))
-		ret = passes(p, fds[0], &packet, p->devices[1], p->devices[1]);
+		ret = passes(p, fds[0], macs[1], EXAMPLE, p->devices[1], p->devices[1]);
 	for (size_t i = 0; i < 2; i++)
 		unplug(p, i, fds[i]);
 	return ret;
@@ -191,15 +201,13 @@ bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 
 bool passage_out(const struct passage *p, const char *bridge, const char *from, const char *card)
 {
-	struct packet packet;
 	int fd = plug(p, 0, bridge, 0);
 	char gateway[18];
 	bool ret = true;
 
 	links_address(bridge, gateway);
-	packet = ping(macs[0], gateway, from);
 	if (fd >= 0 && links_reach(card, OUTSIDE, NOWHERE, NULL) == 0)
-		ret = passes(p, fd, &packet, bridge, card);
+		ret = passes(p, fd, gateway, from, bridge, card);
 	links_leave(card, OUTSIDE);
 	unplug(p, 0, fd);
 	return ret;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Does this machine's firewall let guests through? Docker's does not: it drops what is forwarded, and where the module
- * br_netfilter is loaded that is also what goes from port to port of a bridge. No rules are read: a packet is sent as a
- * guest would, and waited for. [worker] */
+ * Does this machine's firewall let guests through? Docker's and ufw do not: they drop what is forwarded, and where the
+ * module br_netfilter is loaded that is also what goes from port to port of a bridge. No rules are read: a packet is
+ * sent as a guest would, and waited for. [worker] */
 #ifndef KEDGE_LAN_PASSAGE_H
 #define KEDGE_LAN_PASSAGE_H
 

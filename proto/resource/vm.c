@@ -251,7 +251,7 @@ static const struct field vm_fields[] = {
 	 GROUP(smbios, smbios_kind), .in_specs = true, .level = FEATURE_SAME_MACHINE},
 	{"com1", "the guest's first serial port; with passthrough, the console follows the serial devices",
 	 ENUM(com1, "console", "passthrough"), .preset = "console", .in_specs = true, .counts = COUNTS_NEXT_START},
-	{"clock", "the time in the hardware clock; local is the node's time zone, as Windows expects",
+	{"clock", "the time in the hardware clock; local is the site's time zone, as Windows expects",
 	 ENUM(clock, "utc", "local"), .preset = "utc", .in_specs = true, .counts = COUNTS_NEXT_START},
 	{"hyperv", "provide Hyper-V enlightenments, which speed up Windows", BOOL(hyperv), .preset = "false",
 	 .in_specs = true, .counts = COUNTS_NEXT_START},

@@ -222,6 +222,18 @@ uint32_t store_fails_next(const struct store_vm *vm, usec_t wall)
 	return wall > vm->since && wall - vm->since >= STORE_STABLE ? 1 : vm->fails + 1;
 }
 
+/* Counts the failures in a row after @c. An outage or a failover adds none, and a stable run before it ends the row. */
+static uint32_t fails_after(const struct store *s, const struct store_vm *vm, const struct command_move *c)
+{
+	uint32_t next = store_fails_next(vm, s->wall);
+
+	if (c->failed)
+		return next;
+	if (s->level >= FEATURE_CLIENT_TRIALS && vm->owner && next == 1)
+		return 0;
+	return c->to || vm->spec.run ? vm->fails : 0;
+}
+
 /* Its disks go with it, and are filled. */
 static bool can_go(struct store *s, const struct command_move *c, struct store_node *to, struct store_result *r)
 {
@@ -274,7 +286,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 	if (c->to && !can_go(s, c, &to, r))
 		return;
 	store_guest_moves(s, &vm, c);
-	fails = c->failed ? store_fails_next(&vm, s->wall) : c->to || vm.spec.run ? vm.fails : 0;
+	fails = fails_after(s, &vm, c);
 	sql_write(&s->q,
 		  "UPDATE placements SET owner=?, gen=?, movable=1, mver=mver+1, fails=?, since=?, reason=?,"
 		  " confirmed=? WHERE tenant='default' AND vm=?",

@@ -27,7 +27,7 @@ const char *promise_answer_name(enum promise_answer answer);
 extern const struct result promise_result;
 void promise_put(struct api *api, const struct promise *p, struct result_out *out);
 
-/* routers.c: returns the links between members that pass through a VM, which are valid until the next call. */
+/* routers.c: returns the links between members that pass through a VM or a node, valid until the next call. */
 const struct routed_links *routers_find(struct api *api);
 void routers_free(struct api *api);
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds the links between members that pass through a VM, by comparing the MAC address of each reported next hop with
- * those of all NICs. The sorted table of NICs is built only once a member has a next hop, and again after a definition
+ * Finds the links between members that pass through a VM or a third node, by comparing the MAC address of each reported
+ * next hop with those of all NICs, and with those that the nodes report as their own.
+ *
+ * The sorted table of NICs is built only once a member has a next hop, and again after a definition
  * has changed. A router that uses a virtual MAC address, as CARP does, is found by the gateway's IP address instead, if
  * that was granted to it. */
 #include "agent/api/standby/promise.h"
@@ -9,6 +11,7 @@
 #include "agent/api/vms/macs.h"
 #include "agent/api/vms/networks.h"
 #include "agent/api/vms/subnets.h"
+#include "agent/node/links.h"
 #include "net/lan/next_hop.h"
 
 #include <stdlib.h>
@@ -117,6 +120,18 @@ static const struct store_vm *declared_vm(struct api *api, const struct routers 
 	return found;
 }
 
+/* Returns the node that is the next hop @hop of @from, unless it is an end of that link; or 0. */
+static node_id_t routing_node(struct api *api, const struct scheduler_view *view, node_id_t from,
+			      const struct node_hop *hop)
+{
+	if (node_has_mac(api->node, from, hop->mac) || node_has_mac(api->node, hop->peer, hop->mac))
+		return 0;
+	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++)
+		if (node->is_up && node_has_mac(api->node, node->node, hop->mac))
+			return node->node;
+	return 0;
+}
+
 const struct routed_links *routers_find(struct api *api)
 {
 	const struct scheduler_view *view = node_view_to_explain(api->node);
@@ -130,10 +145,12 @@ const struct routed_links *routers_find(struct api *api)
 
 		for (size_t i = 0; i < NODE_HOPS_MAX && hops[i].peer && node->is_up; i++) {
 			const struct store_vm *router = vm_with(api, r, hops[i].mac);
+			node_id_t host;
 
 			router = router ? router : declared_vm(api, r, node->node, hops[i].peer);
-			if (router)
-				r->storage[r->links.n++] = (struct routed_link){node->node, hops[i].peer, router};
+			host = router ? router->owner : routing_node(api, view, node->node, &hops[i]);
+			if (host)
+				r->storage[r->links.n++] = (struct routed_link){node->node, hops[i].peer, host, router};
 		}
 	}
 	CHECK(r->links.n <= ARRAY_LEN(r->storage));

@@ -191,6 +191,17 @@ static bool is_of_version_5(const struct buf *args)
 	return stamp && strstr(stamp, START_STAMP_VERSION_5);
 }
 
+/* A clock in the site's zone has a date as its base, and names the host's clock. One that corrects the node's time does
+ * not show its zone (hypervisor/clock_xml.c). */
+static bool has_other_clock(const struct buf *args, const struct hypervisor_platform *platform)
+{
+	const char *rtc = value_of(args, "-rtc");
+
+	if (!rtc || strstr(rtc, "base=utc"))
+		return platform->has_local_clock;
+	return (strstr(rtc, "base=localtime") || strstr(rtc, "clock=host")) && !platform->has_local_clock;
+}
+
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform, struct peer_wait *ret)
 {
 	char topology[32], uuid[64];
@@ -206,7 +217,6 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 		{"firmware", ",pflash0=", platform->is_uefi},
 		{"secure-boot", "property=secure,value=on", platform->has_secure_boot},
 		{"tpm", "\"driver\":\"tpm-crb\"", platform->has_tpm},
-		{"clock", "base=localtime", platform->has_local_clock},
 		{"hyperv", ",hv-relaxed", platform->has_hyperv},
 		{"rng", "\"driver\":\"virtio-rng-pci\"", platform->has_rng},
 		{"qos.free-page-reporting", "\"free-page-reporting\":true", platform->qos.reports_free_pages},
@@ -221,6 +231,8 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 	for (size_t i = 0; i < ARRAY_LEN(signs); i++)
 		if ((count(args, signs[i].argument) > 0) != signs[i].is_wanted)
 			restart_add_field(ret, signs[i].field);
+	if (has_other_clock(args, platform))
+		restart_add_field(ret, "clock");
 	if (!platform->has_large_sectors && !is_of_version_5(args) && /* then the stamp tells */
 	    (count(args, "\"qom-type\":\"iothread\"") > 0) != platform->qos.has_parallel_io)
 		restart_add_field(ret, "qos.parallel-io");

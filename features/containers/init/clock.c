@@ -13,6 +13,7 @@
 
 #define SECOND_US    INT64_C(1000000)
 #define STEP_US      (SECOND_US / 2) /* a smaller error is slewed, so that time does not run backwards */
+#define WRONG_US     (10 * SECOND_US)
 #define CLOCK_OF(fd) ((clockid_t)(~(unsigned)(fd) << 3 | 3)) /* see clock_gettime(2) */
 
 /* The node's time lay between these two. */
@@ -62,12 +63,24 @@ static bool read_rtc(struct reading *ret)
 	return is_read;
 }
 
+/* Reads KVM's clock, which is exact, unless the hardware clock shows that the cluster has corrected the node's time. */
+static bool read_node(struct reading *ret)
+{
+	struct reading rtc;
+
+	if (!read_rtc(&rtc))
+		return read_kvm(ret);
+	if (!read_kvm(ret) || llabs(ret->earliest_us - rtc.earliest_us) > WRONG_US)
+		*ret = rtc;
+	return true;
+}
+
 void clock_follow_node(void)
 {
 	int64_t before = read_us(CLOCK_REALTIME), after, error = 0;
 	struct reading node;
 
-	if (!read_kvm(&node) && !read_rtc(&node))
+	if (!read_node(&node))
 		return;
 	after = read_us(CLOCK_REALTIME);
 	if (after < node.earliest_us)

@@ -24,7 +24,7 @@ const struct alert_type rehearsals_alerts[] = {
 		    .severity = ALERT_WARNING,
 		    .cause =
 			    "The node [cannot reach another member](../guides/rehearsals.md#the-quorum) that is up, or "
-			    "reaches it only through a VM that would fail together with a voter.",
+			    "reaches it only through a node, or a VM on one, whose failure also costs a vote.",
 		    .remedy = "check the routes and firewalls between the two; `kedge selftest` tries every link"},
 	{0},
 };
@@ -173,10 +173,10 @@ static bool find_missing_link(struct trouble_list *l, const struct scheduler_vie
 	return false;
 }
 
-/* Returns whether the quorum would survive the failure of the router's node only if no link passed through a VM. */
+/* Returns whether the quorum would survive the failure of the router's node only if no link passed through it. */
 static bool is_fatal(struct api *api, const struct routed_link *link)
 {
-	node_set_t failed = node_set_of(link->router->owner);
+	node_set_t failed = node_set_of(link->host);
 	struct promise direct = {0};
 
 	node_judge_quorum(api->node, failed, NULL, &direct);
@@ -189,15 +189,17 @@ static void find_routed_link(struct trouble_list *l, node_id_t node)
 		const struct routed_link link = routers_find(l->api)->v[i];
 		struct trouble *t;
 
-		if (link.from != node || link.router->owner == node || !node_profile(l->api->node, link.to) ||
+		if (link.from != node || link.host == node || !node_profile(l->api->node, link.to) ||
 		    !is_fatal(l->api, &link))
 			continue;
 		t = trouble_add(l, &rehearsals_alerts[QUORUM], name_of(l->api, node),
-				"node %s reaches %s through vm %s, so no quorum is left if node %s fails",
-				name_of(l->api, node), name_of(l->api, link.to), link.router->spec.name,
-				name_of(l->api, link.router->owner));
+				"node %s reaches %s through %s %s, so no quorum is left if node %s fails",
+				name_of(l->api, node), name_of(l->api, link.to), link.router ? "vm" : "node",
+				link.router ? link.router->spec.name : name_of(l->api, link.host),
+				name_of(l->api, link.host));
 		text_fit(t->remedy, sizeof t->remedy,
-			 "give the nodes a route to that member that needs no VM, or move the witness to their LAN");
+			 "give the nodes a route to that member that needs no VM and no other node, or move the "
+			 "witness to their LAN");
 		return;
 	}
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reports schedules and windows whose time zone this node lacks, as after an upgrade of tzdata. */
+ * Reports time zones that this node lacks, as after an upgrade of tzdata, and keeps the zone of guests. */
 #include "agent/api/feature.h"
 
 #include "features/backup/kinds/backup_policy.h"
@@ -8,8 +8,10 @@
 #include "features/notification/kinds/notification.h"
 #include "features/patching/kinds/patch_plan.h"
 #include "features/scans/kinds/scan.h"
+#include "features/schedules/api/guest_zone.h"
 #include "features/sets/kinds/vm_set.h"
 #include "features/updates/kinds/host_update.h"
+#include "proto/resource/resource.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -22,6 +24,7 @@ struct schedules {
 	size_t n_unknown;
 	struct resource_key first;
 	char text[CALENDAR_BYTES_MAX];
+	struct guest_zone guests;
 };
 
 extern const struct feature schedules_feature[];
@@ -31,8 +34,16 @@ static const struct alert_type alerts[] = {
 	 .severity = ALERT_WARNING,
 	 .cause = "The node lacks the time zone of a schedule or window. Patch plans, host updates and the restarts of "
 		  "rollouts wait. Backups, drills and scans run at their longest interval, at any hour, and no backup "
-		  "expires. A VM set keeps the period's minimum, and a maintenance window stays closed.",
+		  "expires. A VM set keeps the period's minimum, and a maintenance window stays closed. A guest with "
+		  "`clock: local` "
+		  "gets the node's zone.",
 	 .remedy = "install tzdata-legacy on all nodes, or use the zone's current name, such as America/Los_Angeles"},
+	{.code = "time-zone-differs",
+	 .severity = ALERT_WARNING,
+	 .cause = "VMs with `clock: local` run on nodes with different time zones, so Kedge cannot choose [the "
+		  "site's](nodes.md#guest-clocks). A failover would shift their clocks.",
+	 .remedy = "set `time-zone` in the placement policy, or give all nodes one zone with `timedatectl "
+		   "set-timezone`"},
 	{0},
 };
 
@@ -53,15 +64,20 @@ static const struct user {
 	{&vm_set_kind, {0}},
 };
 
+static void add_unknown(struct schedules *s, struct resource_key key, const char *text)
+{
+	if (s->n_unknown++ > 0)
+		return;
+	s->first = key;
+	text_fit(s->text, sizeof s->text, text);
+}
+
 static void check_text(struct schedules *s, struct resource_key key, const char *text)
 {
 	struct calendar c;
 
-	if ((calendar_parse_schedule(text, &c, NULL) == -ENOENT || calendar_parse_window(text, &c, NULL) == -ENOENT) &&
-	    s->n_unknown++ == 0) {
-		s->first = key;
-		text_fit(s->text, sizeof s->text, text);
-	}
+	if (calendar_parse_schedule(text, &c, NULL) == -ENOENT || calendar_parse_window(text, &c, NULL) == -ENOENT)
+		add_unknown(s, key, text);
 }
 
 static void search(struct api *api, const struct user *user, struct schedules *s)
@@ -88,7 +104,11 @@ static void find_alerts(struct trouble_list *l)
 	struct schedules *s = feature_state(l->api, schedules_feature);
 
 	if (clock_boottime() >= s->next_search) {
-		*s = (struct schedules){.next_search = clock_boottime() + SEARCH_EVERY};
+		const struct site_zone zone = site_zone_of(l->api->store, l->api->node);
+
+		*s = (struct schedules){.next_search = clock_boottime() + SEARCH_EVERY, .guests = s->guests};
+		if (zone.name[0] && !calendar_zone_find(zone.name))
+			add_unknown(s, resource_key(placement_policy_kind.name, PLACEMENT_POLICY_NAME), zone.name);
 		for (size_t i = 0; i < ARRAY_LEN(users); i++)
 			search(l->api, &users[i], s);
 	}
@@ -96,7 +116,15 @@ static void find_alerts(struct trouble_list *l)
 		(void)trouble_add(l, alerts, "",
 				  "node %s lacks the time zone of %s %s, '%s'; schedules and windows affected: %zu",
 				  l->api->name, s->first.kind, s->first.name, s->text, s->n_unknown);
+	if (s->guests.conflict[0])
+		(void)trouble_add(l, &alerts[1], "", "guests with clock: local get %s", s->guests.conflict);
+}
+
+static bool step(struct api *api)
+{
+	guest_zone_step(api, &((struct schedules *)feature_state(api, schedules_feature))->guests);
+	return false;
 }
 
 const struct feature schedules_feature[] = {
-	{.state_bytes = sizeof(struct schedules), .alerts = alerts, .find_alerts = find_alerts}};
+	{.state_bytes = sizeof(struct schedules), .alerts = alerts, .find_alerts = find_alerts, .step = step}};

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of the placement policy. */
 #include "proto/resource/kinds/placement_policy.h"
+#include "base/calendar_zone.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
@@ -46,6 +47,9 @@ static const struct field fields[] = {
 	 DURATION(takeover_wait), .min = USEC_PER_SEC, .max = TAKEOVER_WAIT_MAX, .in_specs = true, .example = "10s"},
 	{"return-after-drain", "move VMs back after a drain or a host update, even if balancing only recommends",
 	 BOOL(return_after_drain), .preset = "false", .in_specs = true},
+	{"time-zone",
+	 "of the VMs with clock: local, from their next start; if omitted, that of the first such VM's node",
+	 TEXT(time_zone), .in_specs = true, .level = FEATURE_GUEST_CLOCKS, .example = "Europe/Berlin"},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
@@ -55,6 +59,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (strcmp(policy->name, PLACEMENT_POLICY_NAME) != 0)
 		return mistake_set(m, unpack_key(root, "name"),
 				   "a cluster has one placement policy: name it " PLACEMENT_POLICY_NAME);
+	if (policy->time_zone[0] && !calendar_zone_find(policy->time_zone))
+		return mistake_in(m, root, "time-zone", "unknown time zone: use a name such as Europe/Berlin");
 	if (policy->voters == 4)
 		return mistake_set(m, unpack_key(root, "voters"), "voters must be 3 or 5");
 	return 0;

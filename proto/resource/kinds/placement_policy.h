@@ -15,6 +15,7 @@ struct placement_policy_spec {
 	uint32_t flap_limit, voters;
 	usec_t flap_period, takeover_wait;
 	bool return_after_drain;
+	char time_zone[48];
 	char balancing[12], balance_strategy[8];
 	uint32_t balance_threshold, balance_tolerance, max_temperature;
 	usec_t balance_period, balance_cooldown, sleep_after;

@@ -26,11 +26,29 @@ CLOCK = """#define _GNU_SOURCE
 #include <sys/timex.h>
 #include <time.h>
 #include <unistd.h>
+#ifdef BEHIND /* the file, for libvirt and QEMU too, which call these and get no environment */
+#include <sys/time.h>
+int gettimeofday(struct timeval *ret, void *zone)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    *ret = (struct timeval){now.tv_sec, now.tv_nsec / 1000};
+    return 0;
+}
+time_t time(time_t *ret)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return ret ? *ret = now.tv_sec : now.tv_sec;
+}
+#else
+#define BEHIND getenv("CLOCK_BEHIND")
+#endif
 int clock_gettime(clockid_t clock, struct timespec *ret)
 {
     long rc = syscall(SYS_clock_gettime, clock, ret);
     struct stat st;
-    if (clock == CLOCK_REALTIME && stat(getenv("CLOCK_BEHIND"), &st) == 0)
+    if (clock == CLOCK_REALTIME && stat(BEHIND, &st) == 0)
         ret->tv_sec -= st.st_size;
     return (int)rc;
 }
@@ -96,8 +114,15 @@ class Clocks(unittest.TestCase):
 
         c.set_clock(WITNESS, has_ntp=False)
         c.wait_clock_alerts((UNSYNCHRONIZED, "n3"))
-        for i in leader, WITNESS:  # a wrong majority does not outvote a synchronized clock
+        for i in leader, WITNESS:  # a majority that has fallen back does not outvote the log
             c.set_clock(i, behind=3 * 3600, has_ntp=False)
+        expected = {(WRONG, f"n{i}"): f"node n{i}: its clock is 3 hours behind that of the cluster"
+                    for i in (leader, WITNESS)}
+        c.wait_for(lambda: alerts(c, WRONG, UNSYNCHRONIZED) == expected, 20, "the majority is blamed", poll=0.2)
+
+        c.set_clock(follower, behind=3 * 3600)
+        c.wait_clock_alerts(*((UNSYNCHRONIZED, f"n{i}") for i in (leader, WITNESS)))
+        c.set_clock(follower)  # nor does a wrong majority outvote a synchronized clock
         expected = {(WRONG, f"n{i}"): f"node n{i}: its clock is 3 hours behind that of n{follower}"
                     for i in (leader, WITNESS)}
         c.wait_for(lambda: alerts(c, WRONG, UNSYNCHRONIZED) == expected, 20, "the majority is blamed", poll=0.2)

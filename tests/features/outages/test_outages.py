@@ -11,6 +11,7 @@ import time
 
 import disks
 import harness
+import stand_ins
 import witnessed
 
 VM, VOLUME = "till", "till.root"
@@ -97,6 +98,69 @@ class RebootLoop(harness.ClusterCase):
                 self.assertEqual([alert["object"] for alert in c.alerts_with("node-flapping", leader)], [f"n{bad}"])
                 c.command(leader, "node", "take-back", f"n{bad}")
                 c.wait_for(lambda: not c.alerts_with("node-flapping", leader), 30, "the crashes are forgotten")
+
+
+class PowerCuts(harness.ClusterCase):
+    """Two nodes and a witness, with the default policy."""
+    slow = True
+
+    class Site(stand_ins.Cluster, witnessed.Witnessed):
+        pass
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = cls.Site(cls.__name__, guests=True)
+
+    def cut(self, *nodes: int) -> None:
+        for i in nodes:
+            self.c.kill_node(i)
+            pathlib.Path(self.c.node(i).dir, "run/guard.page").resolve().unlink(missing_ok=True)
+
+    def create(self, name: str) -> int:
+        self.c.apply(1, stand_ins.text_of(stand_ins.vm(name, disks=[stand_ins.disk("root", replicas=2)],
+                                                       placement={"prefer-labels": {"rack": "a"}})))
+        self.addCleanup(self.c.delete, name)
+        return self.settle(name)
+
+    def settle(self, name: str) -> int:
+        """Returns the VM's node, once it runs and could fail over."""
+        c = self.c
+        c.wait_for(lambda: c.status()["failover"] == "yes" and c.vm(1, name)["state"] == "running", 90, "all is well")
+        return int(c.vm(1, name)["node"][1:])
+
+    def test_a_node_that_keeps_crashing_is_reported_and_gets_no_vms_back(self) -> None:
+        c = self.c
+        bad = c.leader_of((1, 2))
+        good = 3 - bad
+        c.apply(bad, stand_ins.text_of({"kind": "node-profile", "name": f"n{bad}", "labels": {"rack": "a"}}))
+        self.assertEqual(self.create("till"), bad)
+        for _ in range(3):
+            self.assertEqual(c.alerts_with("node-flapping", good), [])
+            self.cut(bad)
+            c.wait_for(lambda: c.alerts_with("node-down", good), 30, "the node is down")
+            time.sleep(FLAP_S)  # until the leader would have taken over
+            c.start(bad)
+            self.assertEqual(self.settle("till"), good)
+        self.assertEqual([alert["object"] for alert in c.alerts_with("node-flapping", good)], [f"n{bad}"])
+        c.command(good, "vm", "kill", "till")
+        c.wait_for(lambda: c.vm(good, "till")["state"] == "stopped", 60, "the VM has stopped")
+        c.command(good, "vm", "start", "till")
+        self.assertEqual([self.settle("till"), self.create("new")], [good, good])
+        c.command(good, "node", "take-back", f"n{bad}")
+        c.wait_for(lambda: not c.alerts_with("node-flapping", good), 30, "the crashes are forgotten")
+
+    def test_cuts_of_the_site_count_against_no_node_and_no_vm(self) -> None:
+        c = self.c
+        self.create("web")
+        for late in 2, 1, 2, 2, 2:
+            self.cut(1, 2)
+            c.start(3 - late)
+            c.wait_for(lambda late=late: c.alerts_with("node-down", 3 - late), 30, "one node has a quorum")
+            time.sleep(FLAP_S)
+            c.start(late)
+            self.settle("web")
+            self.assertEqual(c.vm(1, "web")["fails"], 0)
+            self.assertEqual(c.alerts_with("node-flapping") + c.alerts_with("vm-restarting"), [])
 
 
 class Switch(WithoutGuests):

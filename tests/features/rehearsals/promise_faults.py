@@ -8,20 +8,24 @@ import itertools
 import json
 import os
 import pathlib
+import signal
 import ssl
+import stat
 import subprocess
 import time
+from collections.abc import Iterator
 from unittest import mock
 
+import disks
 import harness
 import latent_faults
 import traffic
-from promise_sites import CLIENT, MANAGEMENT, TILL, web_vm
+from promise_sites import CLIENT, MANAGEMENT, TILL, Site, echo, web_vm
 from test_machine_faults import CLOCK
 
 FAULTS = {}  # by name: what the site needs in addition, and the fault
 NUMBERS = itertools.count()
-ROUTER = "10.77.0.254"
+ROUTER, DESK = "10.77.0.254", "10.77.2.50"
 
 
 def fault(needs=None):
@@ -69,7 +73,70 @@ def changed(command, do, undo):
         run(*command, *undo)
 
 
+@contextlib.contextmanager
+def rules(namespace: str, family: str, chain: str) -> Iterator[None]:
+    with changed(["ip", "netns", "exec", namespace, "nft"], [f"table {family} fault {{ chain c {{ {chain}; }}; }}"],
+                 [f"delete table {family} fault"]):
+        yield
+
+
 # --- what some faults need ---
+
+def desk(s: Site) -> None:
+    """A guest on a bridge, which the host's firewall filters as it does with Docker's br_netfilter."""
+    harness.ip("-n", s.c.hub, "link", "add", "desks", "up", "type", "bridge")
+    harness.ip("-n", s.c.hub, "addr", "add", "10.77.2.100/24", "dev", "desks")
+    for node in map(s.c.node, s.hosts):
+        harness.ip("-n", s.c.hub, "link", "add", f"d{node.number}", "up", "master", "desks", "type", "veth", "peer",
+                   "name", "eth2", "netns", node.namespace)
+        run("ip", "netns", "exec", node.namespace, "sh", "-ec", "ip link add br2 up type bridge; ip link set eth2 up "
+            "master br2; echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables")
+    s.apply({"kind": "network", "name": "desks", "bridge": "br2"},
+            web_vm("desk", "desks", DESK, initrd=s.initrd, disks=s.disks()))
+    s.c.wait_for(lambda: s.transfers(DESK), harness.BOOT_S, "a client reaches the guest")
+    if s.c.vm(1, "desk")["node"] != "n1":
+        s.c.command(1, "vm", "move", "desk", "--to", "n1", timeout=200)
+    s.probes["desk"] = lambda: s.transfers(DESK)
+
+
+def no_balancer(s: Site) -> None:
+    """Its own trial needs a path from the standby to the backend."""
+    s.c.command(1, "delete", "load-balancer", "front")
+    del s.probes["address"]
+
+
+def date(s: Site) -> None:
+    s.probes["date"] = s.knows_the_time
+
+
+def local_clock(s: Site) -> None:
+    s.c.command(1, "vm", "set", "till", "clock=local")
+    s.c.wait_for(lambda: "the time zone of node n1" in s.c.command(1, "events").stdout, 30, "the site has a zone")
+    date(s)
+
+
+def data(s: Site) -> None:
+    s.probes["data"] = lambda: echo(s.c.hub, TILL, 1, "?disk") is not None
+
+
+def serial_path(s: Site, i: int) -> pathlib.Path:
+    return pathlib.Path(f"/dev/ttyKEDGE{s.c.tag}n{i}")
+
+
+def scale(s: Site) -> None:
+    """Each node has a serial port, which is a pseudo terminal."""
+    for i in s.hosts:
+        terminal = [s.stack.enter_context(open(fd, "r+b", 0)) for fd in os.openpty()][1]
+        serial_path(s, i).symlink_to(os.ttyname(terminal.fileno()))
+        s.stack.callback(serial_path(s, i).unlink)
+    s.apply({"kind": "device", "name": "scale", "type": "serial",
+             "nodes": {f"n{i}": {"path": str(serial_path(s, i))} for i in s.hosts}})
+    s.c.command(1, "vm", "stop", "till", "--wait")
+    s.c.command(1, "vm", "set", "till", "passthrough=[scale]", "placement.nodes=[n1]")
+    s.c.command(1, "vm", "start", "till")
+    s.c.wait_for(lambda: s.serves(TILL), harness.BOOT_S, "a client reaches the guest")
+    s.c.command(1, "vm", "set", "till", "placement.nodes=[]")
+
 
 def office(s):
     """UEFI, a TPM, a boot from the network, and a tap device in a managed network."""
@@ -157,6 +224,28 @@ def witness_behind_router_vm(s):
             route = f"{s.c.node(peer).host}/32", "via", ROUTER
             command = ["ip", "-n", s.c.node(own).namespace, "route"]
             routes.enter_context(changed(command, ["add", *route], ["del", *route]))
+        yield
+
+
+@fault()
+def witness_behind_node(s: Site) -> Iterator[None]:
+    run("ip", "netns", "exec", s.c.node(1).namespace, "sysctl", "-qw", "net.ipv4.ip_forward=1",
+        "net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0")
+    route = f"{s.c.node(3).host}/32", "via", s.c.node(1).host
+    with changed(["ip", "-n", s.c.node(2).namespace, "route"], ["add", *route], ["del", *route]):
+        yield
+
+
+@fault()
+def witness_refuses_connections(s: Site) -> Iterator[None]:
+    with rules(s.c.node(3).namespace, "ip", "type filter hook input priority 0; tcp flags & (syn | ack) == syn drop"):
+        yield
+
+
+@fault()
+def lossy_line(s: Site) -> Iterator[None]:
+    with rules(s.c.node(3).namespace, "ip",
+               f"type filter hook input priority 0; ip saddr {s.c.node(2).host} numgen random mod 100 < 15 drop"):
         yield
 
 
@@ -259,16 +348,86 @@ def run_full(s):
         yield
 
 
-@fault()
+@fault(date)
 def clock_behind(s):
     """By eight years."""
     library, offset = s.c.root + "/clock.so", pathlib.Path(s.c.root, "behind")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-xc", "-"], input=CLOCK, text=True, check=True)
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DBEHIND="{offset}"', "-o", library, "-xc", "-"], input=CLOCK,
+                   text=True, check=True)
     offset.touch()
-    restart(s, s.standby, LD_PRELOAD=library, CLOCK_BEHIND=str(offset), CLOCK_FREE=str(offset))
+    restart(s, s.standby, LD_PRELOAD=library, CLOCK_FREE=str(offset))
     os.truncate(offset, 8 * 365 * 86400)
     yield
     offset.unlink()
+
+
+@fault(local_clock)
+def other_time_zone(s: Site) -> Iterator[None]:
+    etc = pathlib.Path(s.c.root, f"etc-{next(NUMBERS)}")
+    run("cp", "-a", "/etc", str(etc))
+    run("ln", "-sf", "/usr/share/zoneinfo/Pacific/Chatham", str(etc / "localtime"))
+    with replaced(s.c, s.standby, "/etc", str(etc)):
+        yield
+
+
+@fault()
+def guard_stopped(s: Site) -> Iterator[None]:
+    stopped = s.c.guard(s.standby)
+    os.kill(stopped, signal.SIGSTOP)
+    s.c.wait_for(lambda: s.c.guard(s.standby) not in (None, stopped), 60, "the guard is replaced")
+    yield
+
+
+@fault()
+def engine_hung(s: Site) -> Iterator[None]:
+    s.c.stop(s.standby, "kedge-vol")
+    s.c.wait_for(lambda: s.claim() == "no", 60, "its replica falls behind")
+    s.c.wait_for(lambda: s.claim() == "yes", 120, "the engine is replaced")
+    yield
+
+
+def corrupt(s: Site) -> None:
+    """Far from where the guest writes."""
+    with open(disks.data(s.c, s.standby, "till.root"), "r+b", buffering=0) as replica:
+        os.pwrite(replica.fileno(), os.urandom(512), 4000 << 10)
+
+
+@fault(data)
+def corrupt_sector(s: Site) -> Iterator[None]:
+    corrupt(s)
+    yield
+    s.c.command(s.standby, "volume", "verify", "till.root", check=False)
+
+
+@fault(data)
+def corrupt_sector_scrubbed(s: Site) -> Iterator[None]:
+    corrupt(s)
+    s.c.command(1, "volume", "verify", "till.root")
+    yield
+
+
+@contextlib.contextmanager
+def unplugged(path: pathlib.Path) -> Iterator[None]:
+    target = path.readlink()
+    path.unlink()
+    try:
+        yield
+    finally:
+        path.unlink(missing_ok=True)
+        path.symlink_to(target)
+
+
+@fault(scale)
+def serial_unplugged(s: Site) -> Iterator[None]:
+    with unplugged(serial_path(s, s.standby)):
+        yield
+
+
+@fault(scale)
+def serial_without_hardware(s: Site) -> Iterator[None]:
+    with unplugged(serial_path(s, s.standby)):
+        os.mknod(serial_path(s, s.standby), stat.S_IFCHR | 0o600, os.makedev(4, 255))  # the last UART
+        yield
 
 
 @fault()
@@ -297,6 +456,66 @@ def no_carrier(s):
 @fault()
 def wrong_switch(s):
     with changed(["ip", "-n", s.c.hub, "link", "set", f"t{s.standby}", "master"], ["other"], ["tills"]):
+        yield
+
+
+@fault()
+def low_mtu(s: Site) -> Iterator[None]:
+    with changed(["ip", "-n", s.c.node(s.standby).namespace, "link", "set", "eth1", "mtu"], ["1400"], ["1500"]):
+        yield
+
+
+@fault()
+def switch_mtu(s: Site) -> Iterator[None]:
+    with rules(s.c.hub, "bridge", f"type filter hook postrouting priority 0; oifname t{s.standby} "
+               "meta length > 1400 drop"):
+        yield
+
+
+@fault()
+def lossy_port(s: Site) -> Iterator[None]:
+    with rules(s.c.hub, "netdev", f"type filter hook ingress device t{s.standby} priority 0; "
+               "numgen random mod 100 < 40 drop"):
+        yield
+
+
+@fault(no_balancer)
+def isolated_ports(s: Site) -> Iterator[None]:
+    """The client broadcasts ARP requests, as a gateway does."""
+    def ask() -> None:
+        traffic.attempt(s.c.hub, "10.77.1.99")
+        time.sleep(0.5)
+
+    with contextlib.ExitStack() as ports:
+        ports.enter_context(traffic.repeating(ask))
+        for i in s.hosts:
+            ports.enter_context(changed(["bridge", "-n", s.c.hub, "link", "set", "dev", f"t{i}", "isolated"], ["on"],
+                                        ["off"]))
+        s.c.holds_for(lambda: not [a for a in s.c.status(1)["alerts"] if a["code"].startswith("network")], 45,
+                      "no alarm in two rounds of probes")
+        yield
+
+
+@fault()
+def sticky_mac(s: Site) -> Iterator[None]:
+    """The switch accepts the guest's address only at the port where it has learned it."""
+    mac = s.c.vm(1, "till")["mac"]
+    with rules(s.c.hub, "netdev", f"type filter hook ingress device t{s.standby} priority 0; ether saddr {mac} drop"):
+        yield
+
+
+@fault()
+def new_nic(s: Site) -> Iterator[None]:
+    harness.ip("-n", s.c.node(s.standby).namespace, "link", "set", "eth1", "address",
+               f"02:77:00:00:00:{next(NUMBERS) % 256:02x}")
+    yield
+
+
+@fault(desk)
+def ufw(s: Site) -> Iterator[None]:
+    """Its defaults forward only pings and replies."""
+    with rules(s.c.node(s.standby).namespace, "ip", "type filter hook forward priority 0; policy drop; "
+               "ct state established,related accept; icmp type echo-request accept"):
         yield
 
 

@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The sites of test_promises.py, their claims, and what a client sees after the failure."""
+import contextlib
+import http.client
 import http.server
 import json
 import os
+import pathlib
 import re
 import subprocess
 import threading
+import time
 
 import harness
 import latent_faults
@@ -14,6 +18,17 @@ import traffic
 import witnessed
 
 CLIENT, TILL, BALANCER, MANAGEMENT = "10.77.0.100", "10.77.1.50", "10.77.1.80", "10.77.0.81"
+FILE_BYTES, TRANSFER_S = 1 << 20, 20
+# For the guest's web server: returns the guest's time in a line, and the file that was sent.
+# With a query, it does so only if it can read its whole disk.
+ECHO = """#!/bin/sh
+head -c "$CONTENT_LENGTH" >/upload.$$
+[ -z "$QUERY_STRING" ] || dd if=/dev/vda of=/dev/null bs=65536 iflag=direct 2>/dev/null || exit
+printf 'Content-Type: application/octet-stream\\r\\n\\r\\n'
+date +%s
+cat /upload.$$
+rm /upload.$$
+"""
 
 
 class Receiver(http.server.BaseHTTPRequestHandler):
@@ -36,8 +51,8 @@ class Members:
         super()._make_network()
         harness.ip("-n", self.hub, "link", "set", "lo", "up")
         harness.ip("-n", self.hub, "addr", "add", CLIENT + "/24", "dev", "br0")
-        for bridge in "tills", "other":
-            harness.ip("-n", self.hub, "link", "add", bridge, "up", "type", "bridge")
+        for bridge in "tills", "other":  # the client's packets are no larger than on a wire
+            harness.ip("-n", self.hub, "link", "add", bridge, "up", "gso_max_segs", "1", "type", "bridge")
         harness.ip("-n", self.hub, "addr", "add", "10.77.1.100/24", "dev", "tills")
         for node in self.nodes:
             harness.ip("-n", self.hub, "link", "add", f"t{node.number}", "up", "master", "tills", "type", "veth",
@@ -57,9 +72,36 @@ class Pair(Members, witnessed.Witnessed):
     pass
 
 
-def web_vm(name, network, address, cmdline="", **fields):
+def initrd_with_echo(directory: str) -> str:
+    script, initrd = pathlib.Path(directory, "echo/www/cgi-bin/echo"), pathlib.Path(directory, "echo.img")
+    script.parent.mkdir(parents=True)
+    script.write_text(ECHO, "utf-8")
+    script.chmod(0o755)
+    archive = subprocess.check_output(["cpio", "-o", "-H", "newc", "--quiet"], cwd=directory + "/echo",
+                                      input=b"www\nwww/cgi-bin\nwww/cgi-bin/echo\n")
+    initrd.write_bytes(pathlib.Path(harness.GUEST, "initrd.img").read_bytes() + archive)
+    return str(initrd)
+
+
+def echo(namespace: str, address: str, size: int = FILE_BYTES, query: str = "") -> int | None:
+    """Sends a file to the guest and fetches it again. Returns the guest's time, or None if the transfer stalls."""
+    sent, received, end = os.urandom(size), b"", time.monotonic() + TRANSFER_S
+    client = http.client.HTTPConnection(address, timeout=2)
+    with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(client):
+        with traffic.inside(namespace):
+            client.connect()
+        client.sock.settimeout(TRANSFER_S / 2)
+        client.request("POST", "/cgi-bin/echo" + query, sent)
+        response = client.getresponse()
+        while time.monotonic() < end and (part := response.read1()):
+            received += part
+    seconds, _, body = received.partition(b"\n")
+    return int(seconds) if body == sent else None
+
+
+def web_vm(name, network, address, cmdline="", initrd=harness.GUEST + "/initrd.img", **fields):
     """A Linux guest with a web server."""
-    boot = {"kernel": harness.GUEST + "/vmlinuz", "initrd": harness.GUEST + "/initrd.img",
+    boot = {"kernel": harness.GUEST + "/vmlinuz", "initrd": initrd,
             "cmdline": f"{harness.CMDLINE} kedge.pause=1 kedge.ip={address}/24 {cmdline}"}
     return {"kind": "vm", "name": name, "memory": "128MiB", "networks": [network], "boot": boot, **fields}
 
@@ -71,8 +113,8 @@ class Site:
     def __init__(self, stack, hosts, c):
         self.c, self.stack, self.hosts, self.failed = stack.enter_context(c), stack, hosts, 1
         self.first, self.survivors = self.c, hosts[1:]
-        self.probes = {"quorum": self.has_quorum, "guest": self.counts, "client": lambda: self.serves(TILL)}
-        self.boot = None
+        self.probes = {"quorum": self.has_quorum, "guest": self.counts, "client": lambda: self.transfers(TILL)}
+        self.boot = self.initrd = None
 
     def apply(self, *documents):
         self.first.apply(None, stand_ins.text_of(*documents))
@@ -84,9 +126,10 @@ class Site:
         c = self.first
         c.wait_for(lambda: c.has_room() and all(n["accel"] for n in c.status()["nodes"] if n["role"] != "witness"),
                    60, "the hosts can run guests")
+        self.initrd = initrd_with_echo(c.root)
         self.apply({"kind": "network", "name": "tills", "uplink": "eth1"},
-                   web_vm("till", {"network": "tills", "address": TILL}, TILL, disks=self.disks(),
-                          labels={"app": "till"}))
+                   web_vm("till", {"network": "tills", "address": TILL}, TILL, initrd=self.initrd,
+                          disks=self.disks(), labels={"app": "till"}))
         self.boot = c.wait_for(lambda: traffic.attempt(c.hub, TILL), harness.BOOT_S, "a client reaches the guest")
         assert c.vm(None, "till")["node"] == "n1"
 
@@ -164,6 +207,12 @@ class Site:
 
     def serves(self, address):
         return traffic.attempt(self.c.hub, address)
+
+    def transfers(self, address: str) -> bool:
+        return echo(self.c.hub, address) is not None
+
+    def knows_the_time(self) -> bool:
+        return abs((echo(self.c.hub, TILL, 1) or 0) - time.time()) < 600
 
     def vm_runs(self, name):
         vm = self.c.vm(self.standby, name)

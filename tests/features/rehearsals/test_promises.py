@@ -3,7 +3,8 @@
 """Plants each latent fault of promises.tsv on each kind of site, records every claim, and then causes the failure.
 
 A cell is `works` if Kedge must keep its promise, and everything must then work. Otherwise it names what the failure
-takes away, and Kedge must have said no. `cautious` is a no whose failure may do no harm.
+takes away, and Kedge must have said no. `cautious` is a no whose failure may do no harm. `unseen-X` is a documented
+limit: Kedge says yes, and X is lost. The client sends a large file to the guest, and fetches it again.
 KEDGE_TEST_FAULTS selects rows."""
 import contextlib
 import csv
@@ -22,7 +23,7 @@ SITES = {"pair": promise_sites.pair, "three": promise_sites.three, "second-site"
 CLAIM_S, OUTCOME_S, LOST_FOR_S = 75, 120, 15
 # What must work before the loss of something else shows.
 AFTER = {"guest": "quorum", "office": "guest", "client": "guest", "address": "client", "management": "client",
-         "alert": "client", "backup": "client"}
+         "alert": "client", "backup": "client", "desk": "client", "data": "client"}
 
 
 def await_claims(site, answer):
@@ -50,7 +51,7 @@ def check_outcome(site, cell):
 
 def check(fault, column):
     cell, (add_needs, plant) = TABLE[fault][column], FAULTS[fault]
-    answer = "yes" if cell == "works" else "no"
+    answer = "yes" if cell == "works" or cell.startswith("unseen-") else "no"
     with contextlib.ExitStack() as stack:
         site = SITES[column](stack)
         site.open()
@@ -69,7 +70,7 @@ def check(fault, column):
         with plant(site):
             await_claims(site, answer)
             site.fail()
-            check_outcome(site, cell)
+            check_outcome(site, cell.removeprefix("unseen-"))
         site.c.witness.check()
 
 
@@ -121,7 +122,8 @@ class Table(unittest.TestCase):
         self.assertCountEqual(TABLE, FAULTS)
         for fault, row in TABLE.items():
             self.assertEqual(list(row), list(SITES))
-            self.assertLessEqual(set(row.values()), {"-", "works", "cautious", "quorum", *AFTER}, fault)
+            self.assertLessEqual({cell.removeprefix("unseen-") for cell in row.values()},
+                                 {"-", "works", "cautious", "quorum", *AFTER}, fault)
             self.assertNotEqual(row["pair"], "-", fault)
 
 

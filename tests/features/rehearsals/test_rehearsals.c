@@ -357,7 +357,7 @@ static void every_set_of_links_is_judged(void **)
 
 static void a_router_counts_only_if_it_fails_too(void **)
 {
-	const struct routed_links routed = {1, &(struct routed_link){2, NODES, &n->vms[0]}};
+	const struct routed_links routed = {1, &(struct routed_link){2, NODES, 1, &n->vms[0]}};
 	node_set_t reached[NODES + 1] = {0};
 	struct promise with_owner = {0}, with_other = {0};
 
@@ -365,9 +365,12 @@ static void a_router_counts_only_if_it_fails_too(void **)
 	report_links(UINT32_MAX, reached);
 	node_judge_quorum(n, node_set_of(1), &routed, &with_owner);
 	assert_string_equal(with_owner.cause, "the cluster loses its quorum: n2 reaches n4 through vm v00");
-	move(0, 3);
+	routed.v->host = 3;
 	node_judge_quorum(n, node_set_of(1), &routed, &with_other);
 	assert_int_equal(with_other.answer, PROMISE_YES);
+	*routed.v = (struct routed_link){.from = NODES, .to = 2, .host = 1};
+	node_judge_quorum(n, node_set_of(1), &routed, &with_other);
+	assert_string_equal(with_other.cause, "the cluster loses its quorum: n2 reaches n4 through node n1");
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

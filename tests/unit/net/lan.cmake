@@ -5,6 +5,8 @@ kedge_test(unit_lan_spoofing SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_spoofing
 kedge_test(unit_lan_router SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_router.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_managed SOURCES unit/net/test_managed.c LINK kedge_lan)
 kedge_test(unit_lan_vhost SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_vhost.c ${lan_help} LINK kedge_lan)
+kedge_test(unit_lan_calls SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_calls.c ${lan_help} LINK kedge_lan)
+kedge_test(unit_call_verdict SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_call_verdict.c LINK kedge_lan)
 kedge_test(unit_lan_reconcile SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_reconcile.c ${lan_help} LINK kedge_lan)
 target_link_options(unit_lan_reconcile PRIVATE -Wl,--wrap=lan_solicit_departed)
 kedge_test(unit_lan_services SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_services.c ${lan_help} LINK kedge_lan_services)

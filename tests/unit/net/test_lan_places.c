@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Networks in which guests would be in the wrong place, or would not be heard: each is named with its remedy. */
-#include "net/lan/calls.h"
 #include "net/lan/lan_internal.h"
 #include "net/lan/links.h"
 #include "net/lan/passage.h"
@@ -294,6 +293,13 @@ static void a_firewall_that_drops_guests(void **)
 		assert_true(passage_through(&p, "bridge0", 0));
 		run("echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables");
 	}
+	for (size_t i = 0; i < 2; i++) { /* as ufw, which passes pings, but with one protocol more */
+		run(i ? "nft 'flush chain ip filter FORWARD; add rule ip filter FORWARD ip protocol { icmp, udp } "
+			"accept'"
+		      : "nft 'add rule ip filter FORWARD ip protocol { icmp, tcp } accept'");
+		for (int k = 0; passage_out(&p, "bridge0", "10.9.0.200", "eth0"); k++)
+			assert_true(k < LAN_PROBES);
+	}
 	run("nft 'add rule ip filter FORWARD iifname bridge0 accept'");
 	assert_true(passage_through(&p, "bridge0", 0));
 	assert_true(passage_out(&p, "bridge0", "10.9.0.200", "eth0"));
@@ -339,73 +345,6 @@ static void only_a_changed_firewall_is_probed_again(void **)
 	tables_close();
 }
 
-static void add_place(struct calls_place *places, size_t *n, const char *network, const char *card)
-{
-	struct calls_place *p = &places[(*n)++];
-
-	memset(p, 0, sizeof *p);
-	(void)snprintf(p->network, sizeof p->network, "%s", network);
-	(void)snprintf(p->card, sizeof p->card, "%s", card);
-	p->index = if_nametoindex(card);
-	p->is_lan = strcmp(network, "lan") == 0;
-}
-
-/* Two nodes, each with a card in lan and one in the network tills. */
-static void call_each_other(struct calls *nodes[2])
-{
-	const char *const cards[2][2] = {{"eth0", "till0"}, {"other0", "till1"}};
-
-	for (size_t i = 0; i < 2; i++) {
-		struct calls_place places[2];
-		size_t n = 0;
-
-		nodes[i] = calls_open();
-		calls_set_secret(nodes[i], "known to both", 13);
-		add_place(places, &n, "lan", cards[i][0]);
-		add_place(places, &n, "tills", cards[i][1]);
-		calls_set(nodes[i], places, n);
-	}
-}
-
-static void await_doubt(struct calls *c, const char *network, const char *text)
-{
-	char doubt[REASON_BYTES_MAX] = "";
-
-	for (int i = 0; i < LAN_POLLS; i++) {
-		calls_doubt(c, network, doubt);
-		if (text[0] ? strstr(doubt, text) != NULL : doubt[0] == '\0')
-			return;
-		(void)usleep(20000);
-	}
-	fail_msg("of %s it says '%s' and not '%s'", network, doubt, text);
-}
-
-#define PORT "nft 'add table netdev port; add chain netdev port in { type filter hook ingress device"
-
-/* Switches that let one address through, and a port in another VLAN than that of the other node. */
-static void a_port_that_guests_cannot_use(void **)
-{
-	struct calls *nodes[2];
-	char own[18], command[256];
-
-	run("ip link add till0 type veth peer name till1 && ip link set till0 up && ip link set till1 up");
-	links_address("eth0", own);
-	(void)snprintf(command, sizeof command,
-		       PORT " other0 priority 0; }; add rule netdev port in ether saddr != %s drop'", own);
-	run(command);
-	call_each_other(nodes);
-	await_doubt(nodes[0], "lan", "port of 'eth0' allows only one MAC address");
-	await_doubt(nodes[1], "lan", "");
-	run("nft delete table netdev port && " PORT " till1 priority 0; policy drop; }'");
-	await_doubt(nodes[0], "lan", "");
-	await_doubt(nodes[0], "tills", "no other node is reachable on 'till0'");
-	run("nft delete table netdev port");
-	await_doubt(nodes[0], "tills", "");
-	for (size_t i = 0; i < 2; i++)
-		assert_null(calls_close(nodes[i]));
-	run("ip link del till0");
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -416,7 +355,6 @@ int main(void)
 		cmocka_unit_test(a_node_on_a_slow_bridge),
 		cmocka_unit_test(a_firewall_that_drops_guests),
 		cmocka_unit_test(only_a_changed_firewall_is_probed_again),
-		cmocka_unit_test(a_port_that_guests_cannot_use),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);

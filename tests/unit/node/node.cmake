@@ -2,6 +2,7 @@
 kedge_test(unit_started SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_started.c ${store_help} LINK kedge_node)
 kedge_test(unit_engine_health SOURCES unit/engine/test_engine_health.c ${CMAKE_SOURCE_DIR}/agent/host/engine_health.c LINK kedge_base)
 kedge_test(unit_store_remove SOURCES unit/store/test_store_remove.c ${store_help} LINK kedge_store)
+kedge_test(unit_cluster_time SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_cluster_time.c LINK kedge_node)
 kedge_test(unit_give_back SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_give_back.c ${store_help} LINK kedge_node)
 # What surrounds it is the test's own.
 kedge_test(unit_volumes SOURCES unit/engine/test_volumes.c ${store_help}
