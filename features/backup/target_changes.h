@@ -26,7 +26,8 @@ struct target_rows {
 
 /* ---- target_reset.c ---- */
 
-/* [loop] Fills in the fields of @ret that name the cluster, and that tell of the target's disks. @row is the repository's. */
+/* [loop] Fills in the fields of @ret that name the cluster, and that tell of the target's disks. @row is the
+ * repository's. */
 void target_describe_location(const struct backups_config *config, const struct backup_target_spec *target,
 			      const struct store_repository *row, struct repository_location *ret);
 /* Before a backup to rotated disks, finds out whether the attached one may be used, and sets location->is_prepared. */

@@ -43,7 +43,7 @@ static void name_targets(const struct api *api, const char *named, const char *c
 
 static int plan_reset(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
-	struct backup_target_spec target;
+	struct backup_target_spec target = {0};
 
 	if (read_target(api, params, "name", true, &target, e) < 0 ||
 	    (!target.rotated && target_check_reset(api->store, target.name, e) < 0))
@@ -54,7 +54,7 @@ static int plan_reset(struct api *api, const struct msgpack_object *params, stru
 
 int method_backup_target_reset(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	struct backup_target_spec target;
+	struct backup_target_spec target = {0};
 	int rc = backup_create_job(api, params, BACKUP_JOB_RESET, plan_reset, c, e);
 
 	change_require_level(c, FEATURE_TARGET_CHANGES);
@@ -72,7 +72,7 @@ static bool is_same_storage(const struct backup_target_spec *a, const struct bac
 
 static int plan_copy(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
-	struct backup_target_spec from, to;
+	struct backup_target_spec from = {0}, to = {0};
 
 	if (read_target(api, params, "name", false, &from, e) < 0 || read_target(api, params, "to", true, &to, e) < 0)
 		return e->code;
