@@ -336,7 +336,8 @@ class Others(Shop):
                    "each node is named")
         c.command(i, "delete", "network", "nowhere")
         self.assertEqual(self.create("till", extra="networks: [lan, tills, tagged]\n"), 3)
-        c.wait_for(lambda: len([p for p in self.problems() if "n1" in p or "n2" in p]) == 3, 20, "status names them")
+        c.wait_for(lambda: len([p for p in self.problems() if ("n1" in p or "n2" in p) and "take over" not in p]) == 3,
+                   20, "status names them")
         c.kill_node(3)
         self.assertEqual(c.wait_for(lambda: c.runs_on("till", but=(3,)), 60, "it runs on"), 1)
         c.start(3)
