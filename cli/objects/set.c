@@ -6,6 +6,7 @@
 
 #include "cli/arguments/input.h"
 #include "proto/resource/resource.h"
+#include "proto/resource/write.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -169,6 +170,33 @@ static int put_field(json_t *object, const struct field *f, const char *value, s
 	return rc;
 }
 
+/* Add one entry to a write-only text that is a mapping, which is what by_key means for it. The server keeps the others.
+ */
+static int put_secret_entry(json_t *object, const struct field *f, const char *name, const char *value, struct err *e)
+{
+	const char *earlier = json_string_value(json_object_get(object, f->name));
+	struct buf given = {0}, text = {0};
+	int rc = name_is_valid(name)
+			 ? 0
+			 : err_set(e, PROTO_E_INVALID, "invalid name: use letters, digits, '.', '_' and '-'");
+
+	if (rc == 0 && strcmp(value, "-") == 0)
+		rc = read_value(f, &given, e);
+	if (rc == 0) {
+		json_t *string = json_string(given.len ? (char *)given.data : value);
+
+		buf_printf(&text, "%s%s: ", earlier && strcmp(earlier, VALUE_KEPT) != 0 ? earlier : "", name);
+		if (value[0])
+			set_write_yaml(string, &text);
+		buf_printf(&text, "%s\n%c", value[0] ? "" : "none", '\0');
+		json_decref(string);
+		rc = put(object, f->name, (char *)text.data, false, e);
+	}
+	buf_free(&given);
+	buf_free(&text);
+	return rc;
+}
+
 static int assign(const struct kind *k, json_t *object, char *path, const char *value, struct err *e)
 {
 	const char *kind = kind_named(k->name) == k ? k->name : vm_kind.name; /* else @k is an item of a VM */
@@ -184,6 +212,8 @@ static int assign(const struct kind *k, json_t *object, char *path, const char *
 			return err_set(e, PROTO_E_INVALID, "%s cannot be changed", key);
 		if (!path)
 			return put_field(object, f, value, e);
+		if (f->is_secret && f->by_key)
+			return put_secret_entry(object, f, path, value, e);
 		object = descend(f, object, &path);
 		if (f->type == FIELD_MAP)
 			return put(object, path, value, false, e);

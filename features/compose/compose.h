@@ -25,6 +25,7 @@ struct compose {
 
 	const char *origin;      /* for the label that tells stacks of the same name apart */
 	bool encrypts, decrypts; /* if neither, the cluster decides */
+	bool is_for_rollout;     /* sites replace the placeholders in the documents */
 	bool unmounts;           /* the documents consent to leaving data unmounted */
 
 	/* What the stack has already, if that is known. */

@@ -72,11 +72,12 @@ static void check_settings(struct compose *c, json_t *settings)
 	json_t *value;
 
 	MEMBERS_FOREACH (settings, key, value)
-		if (!is_one_of(key, " memory vcpus disk-size disk-limit replicas root "))
-			compose_fail(
-				c,
-				"x-kedge: unknown key '%s': use memory, vcpus, disk-size, disk-limit, replicas or root",
-				key);
+		if (!is_one_of(key, " memory vcpus disk-size disk-limit replicas root ") &&
+		    (strcmp(key, "literal") != 0 || settings != value_at(c->model, "x-kedge") || !json_is_array(value)))
+			compose_fail(c,
+				     "x-kedge: unknown key '%s': use memory, vcpus, disk-size, disk-limit, replicas or "
+				     "root, or the list `literal` at the top level",
+				     key);
 }
 
 static void check_devices(const struct service *s)
@@ -192,6 +193,7 @@ static void convert_grace_period(const struct service *s)
 
 static void convert_service(const struct service *s, json_t *services)
 {
+	service_check_placeholders(s);
 	check_socket(s);
 	service_convert_program(s);
 	check_keys(s);
@@ -279,6 +281,7 @@ static void check_top_level(struct compose *c)
 			compose_note(c, compose_format(c, "%s: left out", key));
 	}
 	check_settings(c, value_at(c->model, "x-kedge"));
+	compose_check_placeholders(c);
 }
 
 /* The name is part of a DNS domain. */
@@ -338,7 +341,8 @@ int compose_convert(struct compose *c)
 	else if (!c->lacks_address)
 		text_put(value_at(network, "labels"), STACK_IMPORT_LABEL, STACK_IMPORT_UNPUBLISHED);
 	for (size_t i = 0; !c->error.code && (value = json_array_get(c->documents, i)); i++)
-		validate(c, value);
+		if (!compose_has_placeholder(c, value)) /* the hub and the sites check those */
+			validate(c, value);
 	return c->error.code ? -EINVAL : 0;
 }
 

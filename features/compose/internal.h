@@ -152,6 +152,14 @@ void password_remember_all(struct compose *c, json_t *variables);
 /* The name of a password whose value is a part of @text, or NULL. */
 const char *password_within(struct compose *c, const char *text);
 
+/* ---- placeholders.c ---- */
+
+/* Whether the conversion is for a rollout, and a string at any depth of @value has a placeholder. */
+bool compose_has_placeholder(const struct compose *c, json_t *value);
+/* Refuse the placeholders in the keys that the conversion has to interpret. */
+void service_check_placeholders(const struct service *s);
+void compose_check_placeholders(struct compose *c);
+
 /* ---- the parts of a service ---- */
 
 void service_convert_program(const struct service *s); /* program.c */

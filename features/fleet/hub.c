@@ -37,12 +37,14 @@ static void tick(struct hub *h, usec_t now)
 		summary.at_risk += s->report.risk[0] != '\0';
 		summary.drifted += hub_find_drift(h, s) != NULL;
 		summary.unrevoked += s->revocation.open > 0;
+		for (unsigned type = 0; type < FLEET_TROUBLE_TYPES; type++)
+			summary.problems[type] += s->problems >> type & 1;
 	}
 	web_pipe_put(&h->kedged, &fleet_summary_type, &summary);
 	if (h->is_listing)
 		return;
 	hub_step_revocations(h, now);
-	hub_inherit(h);
+	hub_step_sites(h, now);
 	if (hub_step_rollouts(h, now))
 		h->settled = h->listed;
 	hub_send_troubles(h, now);

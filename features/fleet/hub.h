@@ -16,8 +16,9 @@ struct connection {
 	struct site *site;         /* NULL until the handshake is over, and for an enrolment */
 	struct connection **owner; /* the one pointer to it */
 	usec_t deadline;
-	unsigned frames; /* since the last tick */
-	unsigned reads;  /* that kedged has yet to answer */
+	unsigned frames;    /* since the last tick */
+	unsigned reads;     /* that kedged has yet to answer */
+	uint32_t addresses; /* a checksum of the fleet_addresses that it was sent */
 	bool polls_write, has_reported, has_enrolled;
 	struct {
 		uint64_t id;
@@ -27,13 +28,14 @@ struct connection {
 
 /* One rollout at one site. */
 struct progress {
-	uint64_t rollout_stamp, site_revision; /* from which @wanted was computed */
+	uint64_t rollout_stamp, site_revision; /* from which @wanted was computed, */
+	uint64_t basis;                        /* and a digest of what it took from the status */
 	uint64_t wanted;                       /* a digest; 0: the site is not selected */
-	uint64_t fallback;                     /* the same for the previous documents */
+	uint64_t fallback;                     /* the same for the documents and the run that last completed */
 	uint64_t offered, offered_revision;
 	uint64_t allowed_uid, allowed; /* what the site was last told that it may apply */
 	bool is_sent;                  /* @offered, on the current connection */
-	bool is_inherited;             /* see hub_inherit() */
+	bool has_site_window;          /* when it was offered */
 	usec_t next_permit;
 	struct fleet_result result;
 };
@@ -46,6 +48,7 @@ struct site {
 		struct buf values, secrets; /* packed maps */
 		char witness_address[ADDRESS_BYTES_MAX], witness_host[NAME_BYTES_MAX];
 		uint32_t max_witnesses;
+		char hub_addresses[FLEET_ADDRESSES_BYTES_MAX];
 	} spec;
 	uint64_t uid, revision, listing;
 	struct fleet_credential credential;
@@ -59,7 +62,10 @@ struct site {
 		bool is_offline;
 		usec_t at;
 	} kept;
-	uint8_t named; /* a bit for each enum fleet_trouble_type that has its own alert */
+	uint8_t named;     /* a bit for each enum fleet_trouble_type that has its own alert */
+	unsigned problems; /* a bit for each that it has */
+	unsigned listed;   /* and for each whose shared alert names it */
+	usec_t unverified_since, next_release;
 	usec_t lacks_witness_since, next_invitation;
 	char host[NAME_BYTES_MAX]; /* chosen for its witness */
 	bool is_invited;
@@ -82,15 +88,23 @@ struct rollout_status {
 	char culprit[NAME_BYTES_MAX];           /* the site that has stopped it, */
 	uint64_t culprit_digest;                /* and with what */
 	uint64_t proven;                        /* fleet_documents_id() of the last that completed, in any version */
-	uint64_t inherited; /* of the version and the secrets with which it had completed before the hub was rebuilt */
+	uint64_t id;                            /* by which the sites know the rollout; it outlasts a rebuild */
+	uint64_t epoch;                         /* see hub_revision() */
+	struct rollout_runs {
+		uint64_t count, proven; /* 0: the sites follow the schedule themselves. 1: no run has begun yet. */
+		uint64_t schedule, due; /* see schedule_step() */
+		uint32_t ring;          /* that has passed with @version */
+		char version[FLEET_VERSION_BYTES], proven_version[FLEET_VERSION_BYTES];
+	} runs;
 };
 
 /* One version of the documents. */
 struct edition {
 	char *documents; /* NULL: there is none */
 	uint64_t id, version;
-	struct buf secrets; /* a packed map */
-	uint32_t level;     /* fleet_level_needed() */
+	struct buf secrets;                /* a packed map */
+	uint32_t level;                    /* fleet_level_needed() */
+	char schedule[CALENDAR_BYTES_MAX]; /* fleet_find_schedule() */
 };
 
 struct rollout {
@@ -110,6 +124,10 @@ struct rollout {
 	struct rollout_status stored;
 	char reason[ANSWER_BYTES_MAX];
 	struct fleet_ring rings[FLEET_RINGS_MAX + 1];
+	struct {
+		uint32_t ring;        /* the highest that may have them; 0: none */
+		uint32_t in_progress; /* sites */
+	} values;                     /* new ones, for the sites that an approval holds on the proven documents */
 	usec_t next_save;
 };
 
@@ -129,6 +147,12 @@ struct hub {
 	size_t accepted;
 	struct revocation *revocations; /* a list */
 	uint64_t own_calls;
+	uint32_t level;                            /* of its cluster */
+	char addresses[FLEET_ADDRESSES_BYTES_MAX]; /* of its nodes */
+	struct shared_alert {
+		char site[NAME_BYTES_MAX], newest[NAME_BYTES_MAX]; /* its object, and the site that joined it last */
+		usec_t since;                                      /* when @site became its object */
+	} shared_alerts[FLEET_TROUBLE_TYPES];
 };
 
 static inline bool site_is_online(const struct site *s)
@@ -153,6 +177,31 @@ static inline bool site_is_selected(const struct rollout *r, const struct site *
 	return !s->spec.witness_address[0] && fleet_selects(&r->spec, s->spec.labels, s->spec.n_labels);
 }
 
+static inline uint32_t site_nodes_down(const struct site *s)
+{
+	uint64_t well = (uint64_t)s->report.nodes_up + s->report.nodes_asleep;
+
+	return s->report.nodes > well ? (uint32_t)(s->report.nodes - well) : 0;
+}
+
+/* Returns the revision of @r as sites see it. It keeps rising across a rebuild, after which the log begins again. */
+static inline uint64_t hub_revision(const struct rollout *r)
+{
+	return r->stored.epoch + r->revision;
+}
+
+/* Returns the documents that last completed, if the hub has them: compare their ID with r->stored.proven. */
+static inline const struct edition *hub_proven(const struct rollout *r)
+{
+	return r->current.id == r->stored.proven ? &r->current : &r->previous;
+}
+
+/* Does the site wait for a restart that the rollout does not allow? */
+static inline bool hub_lacks_restart(const struct rollout *r, const struct progress *p)
+{
+	return p->result.wants_permit && !p->result.wants_window && !r->spec.restart;
+}
+
 /* hub.c: returns when kedged has closed the link. */
 void hub_run(void);
 
@@ -169,6 +218,8 @@ void hub_pass_piece(struct hub *h, const struct fleet_piece *piece);
 /* hub_sites.c */
 struct site *hub_find(const struct hub *h, const char *name);
 void hub_take_row(struct hub *h, const struct fleet_row *row);
+/* Send the online sites the hub's addresses, and resume the rollouts of a replaced one that has restored its data. */
+void hub_step_sites(struct hub *h, usec_t now);
 
 /* hub_rollouts.c */
 /* True: the log has the state of each. */
@@ -183,11 +234,25 @@ void hub_refresh(const struct rollout *r, const struct site *s, struct progress 
 /* The upgrade for which @r skips the site, or NULL. */
 const char *hub_needs_upgrade(const struct rollout *r, const struct site *s, const struct progress *p);
 /* The next time at which the site may restart a VM. Never, if this node lacks the time zone. */
-usec_t hub_restart_time(const struct rollout *r, const struct site *s, usec_t wall);
+usec_t hub_restart_time(const struct rollout *r, const struct site *s, const struct progress *p, usec_t wall);
 bool hub_is_in_progress(const struct progress *p);
+/* Has the site applied documents that are newer than the backup from which the hub was rebuilt? */
+bool hub_is_ahead(const struct rollout *r, const struct progress *p);
 void hub_send_offers(const struct hub *h, struct rollout *r, usec_t now);
 /* Tell the sites that they may no longer apply the rollouts that were deleted. */
 void hub_withdraw_deleted(const struct hub *h);
+
+/* hub_runs.c */
+/* Begin a run in @ret if the schedule of @r asks for one, and note what the present run has proven. */
+void hub_follow_schedule(const struct hub *h, const struct rollout *r, struct rollout_status *ret);
+/* Returns a selected site whose release keeps the schedule of @r at the sites, or NULL. */
+const struct site *hub_find_unscheduled(const struct hub *h, const struct rollout *r);
+
+/* hub_problems.c */
+/* Returns a bit for each problem from FLEET_SHARED_FIRST on that the site has. */
+unsigned hub_shared_problems(const struct hub *h, const struct site *s);
+/* Append a fleet_trouble for each of those that a site has. */
+void hub_add_shared_troubles(struct hub *h, usec_t now, struct buf *list);
 
 /* hub_reports.c */
 void hub_load_report(struct site *s, struct message_bin status);
@@ -207,8 +272,6 @@ void hub_invite_witnesses(struct hub *h, usec_t now);
 void hub_pass_witness(struct hub *h, struct site *from, struct fleet_witness *w);
 
 /* hub_versions.c */
-/* Count the sites that are unchanged since a rebuild as having passed the rollouts that were complete. */
-void hub_inherit(struct hub *h);
 void hub_take_rollout(struct hub *h, const struct fleet_row *row);
 void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_status *s, usec_t now);
 const char *hub_state_name(enum fleet_state state);

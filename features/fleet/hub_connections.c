@@ -120,11 +120,19 @@ static bool admit(struct connection *c)
 	return true;
 }
 
+/* Could a cluster that enrols as @s lack the data of an earlier one? After a rebuild, the hub has no report. */
+static bool may_lack_data(const struct site *s)
+{
+	return s->credential.is_replaced ||
+	       (s->credential.key[0] && !s->spec.witness_address[0] && (s->report.has_backups || !s->seen_wall));
+}
+
 /* The revision makes the token single-use. The connection closes when the new key has been committed. */
 static bool enrol(struct connection *c, struct message_bin frame)
 {
-	struct fleet_save save = {.revision = hub_find(c->hub, c->channel.site)->revision};
-	struct fleet_credential credential = {0};
+	const struct site *s = hub_find(c->hub, c->channel.site);
+	struct fleet_save save = {.revision = s->revision, .is_enrolment = true};
+	struct fleet_credential credential = {.is_replaced = may_lack_data(s)};
 	struct fleet_enrol request;
 	struct buf state = {0};
 
@@ -211,6 +219,7 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 	} else if (fleet_decode(&fleet_result_type, frame, &result) && result.outcome < FLEET_OUTCOMES) {
 		mask_text(result.text, "");
 		mask_text(result.drift, "");
+		mask_text(result.version, "");
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 			if (result.uid && c->hub->rollouts[i].uid == result.uid)
 				hub_progress(c->site, i)->result = result;

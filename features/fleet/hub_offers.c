@@ -3,11 +3,17 @@
  * completed, if it lacks those. */
 #include "features/fleet/hub.h"
 
+#include "base/codec.h"
+#include "base/features.h"
+#include "features/fleet/files/rollout.h"
+
 #include <stdio.h>
 #include <string.h>
 
 #define OFFERS_PER_TICK 50
 #define PERMIT_EVERY    (2 * USEC_PER_SEC)
+
+constexpr uint64_t ATTEMPTS_PER_RUN = 10; /* the others are left to an admin of the site */
 
 /* ---- values ---- */
 
@@ -31,6 +37,8 @@ static void pack_values(const struct rollout *r, const struct edition *e, const 
 {
 	pack_map(p);
 	pack_kv_str(p, "site.name", s->spec.name);
+	if (e->level >= FEATURE_FLEET_RUNS)
+		pack_kv_str(p, FLEET_ESCAPES_KEY, "true");
 	pack_used(e, "values", &e->secrets, p);
 	pack_used(e, "values", &s->spec.values, p);
 	pack_used(e, "values", &r->defaults, p);
@@ -38,42 +46,60 @@ static void pack_values(const struct rollout *r, const struct edition *e, const 
 	pack_end(p);
 }
 
-static uint64_t digest_for(const struct rollout *r, const struct edition *e, const struct site *s)
+static uint64_t retries_of(const struct rollout *r, const struct site *s)
 {
-	struct buf input = {0};
+	uint64_t retries = 0;
 	struct unpack u;
-	uint64_t retries;
+
+	(void)unpack_u64(unpack_key(fleet_open(&u, fleet_view(&r->retries)), s->spec.name), &retries);
+	unpack_free(&u);
+	return retries;
+}
+
+/* @runs is a count of struct rollout_runs. */
+static uint64_t digest_for(const struct rollout *r, const struct edition *e, uint64_t runs, const struct site *s)
+{
+	uint64_t retries = retries_of(r, s);
+	struct buf input = {0};
 
 	buf_printf(&input, "%llu\n", (unsigned long long)e->version);
 	pack_values(r, e, s, &(struct pack){.out = &input});
-	if (unpack_u64(unpack_key(fleet_open(&u, fleet_view(&r->retries)), s->spec.name), &retries))
+	if (retries)
 		buf_printf(&input, "%llu", (unsigned long long)retries);
-	unpack_free(&u);
+	if (runs && e->schedule[0])
+		buf_printf(&input, " run %llu", (unsigned long long)runs);
 	return hub_digest(&input);
 }
 
 void hub_refresh(const struct rollout *r, const struct site *s, struct progress *p)
 {
-	if (p->rollout_stamp == r->stamp && p->site_revision == s->revision)
+	const uint64_t inputs[] = {r->stored.proven, r->stored.runs.count, r->stored.runs.proven};
+	const uint64_t basis = fnv64(FNV64_START, inputs, sizeof inputs);
+
+	if (p->rollout_stamp == r->stamp && p->site_revision == s->revision && p->basis == basis)
 		return;
 	p->rollout_stamp = r->stamp;
 	p->site_revision = s->revision;
+	p->basis = basis;
 	p->wanted = p->fallback = 0;
-	p->is_inherited = false;
 	if (p->result.uid != r->uid) /* of the slot's previous rollout */
 		p->result = (struct fleet_result){0};
 	if (!s->credential.key[0] || !site_is_selected(r, s))
 		return;
-	p->wanted = digest_for(r, &r->current, s);
-	if (r->previous.documents)
-		p->fallback = digest_for(r, &r->previous, s);
+	p->wanted = digest_for(r, &r->current, r->stored.runs.count, s);
+	if (hub_proven(r)->documents)
+		p->fallback = digest_for(r, hub_proven(r), r->stored.runs.proven, s);
 }
 
 /* Why the site cannot take @e; NULL: it can. */
-static const char *obstacle(const struct edition *e, const struct site *s)
+static const char *obstacle(const struct rollout *r, const struct edition *e, const struct site *s)
 {
+	bool is_scheduled = e->schedule[0] && r->stored.runs.count;
+
 	if (site_outdated(s))
 		return site_outdated(s);
+	if (s->seen && is_scheduled && s->report.cluster_level < FEATURE_FLEET_RUNS)
+		return "upgrade it: its release would run the schedule outside the rings";
 	return s->seen && s->report.cluster_level < e->level ? "upgrade it: the documents need a newer release" : NULL;
 }
 
@@ -82,18 +108,23 @@ const char *hub_needs_upgrade(const struct rollout *r, const struct site *s, con
 {
 	if (hub_outcome(p) == FLEET_ALERTED)
 		return NULL;
-	return hub_outcome(p) == FLEET_PASSED ? site_outdated(s) : obstacle(&r->current, s);
+	return hub_outcome(p) == FLEET_PASSED ? site_outdated(s) : obstacle(r, &r->current, s);
 }
 
 /* ---- permits ---- */
 
-usec_t hub_restart_time(const struct rollout *r, const struct site *s, usec_t wall)
+/* Without `restart`, a site of an earlier release could not ask for a permit that the hub may give. */
+static const char *window_of(const struct rollout *r, const struct site *s)
+{
+	return s->spec.window[0] && (r->spec.restart || s->report.cluster_level >= FEATURE_FLEET_RUNS) ? s->spec.window
+												       : r->spec.window;
+}
+
+usec_t hub_restart_time(const struct rollout *r, const struct site *s, const struct progress *p, usec_t wall)
 {
 	struct calendar window;
 
-	if (!r->spec.restart ||
-	    calendar_parse_window(r->spec.window[0] && s->spec.window[0] ? s->spec.window : r->spec.window, &window,
-				  NULL) < 0)
+	if (hub_lacks_restart(r, p) || calendar_parse_window(window_of(r, s), &window, NULL) < 0)
 		return USEC_INFINITY;
 	return calendar_next_open(&window, wall);
 }
@@ -105,8 +136,9 @@ static void send_permit(const struct rollout *r, const struct site *s, struct pr
 	if (now < p->next_permit)
 		return;
 	p->next_permit = now + PERMIT_EVERY;
-	if (hub_restart_time(r, s, wall) == wall)
-		hub_send(s->connection, &fleet_permit_type, &(struct fleet_permit){r->uid, p->result.digest});
+	if (hub_restart_time(r, s, p, wall) == wall)
+		hub_send(s->connection, &fleet_permit_type,
+			 &(struct fleet_permit){r->uid, p->result.digest, !r->spec.restart});
 }
 
 /* ---- offers ---- */
@@ -126,10 +158,23 @@ static void pack_flag(struct pack *p, const char *key, bool is_set)
 		pack_kv_bool(p, key, true);
 }
 
+/* The rings up to the first that has passed choose their own version. */
+static void pack_run(const struct rollout *r, const struct site *s, bool is_wanted, struct pack *p)
+{
+	const struct rollout_runs *runs = &r->stored.runs;
+	uint64_t count = is_wanted ? runs->count : runs->proven;
+
+	if (count == 0)
+		return;
+	pack_kv_u64(p, "run", count > 1 ? (count - 1) * ATTEMPTS_PER_RUN + retries_of(r, s) : 0);
+	if (!is_wanted || s->spec.ring > runs->ring)
+		pack_kv_str(p, "version", is_wanted ? runs->version : runs->proven_version);
+}
+
 static void offer(const struct hub *h, const struct rollout *r, uint64_t digest, struct site *s,
 		  struct progress *progress)
 {
-	const struct edition *e = digest == progress->wanted ? &r->current : &r->previous;
+	const struct edition *e = digest == progress->wanted ? &r->current : hub_proven(r);
 	struct fleet_offer message = {.uid = r->uid,
 				      .digest = digest,
 				      .soak = r->spec.soak,
@@ -140,9 +185,11 @@ static void offer(const struct hub *h, const struct rollout *r, uint64_t digest,
 	pack_map(&p);
 	pack_key(&p, "values");
 	pack_values(r, e, s, &p);
-	pack_flag(&p, "has_window", r->spec.window[0]);
+	if (e->schedule[0])
+		pack_run(r, s, digest == progress->wanted, &p);
+	pack_flag(&p, "has_window", window_of(r, s)[0]);
 	pack_flag(&p, "is_revert", r->spec.revert);
-	pack_kv_u64(&p, "revision", r->revision);
+	pack_kv_u64(&p, "revision", hub_revision(r));
 	pack_flag(&p, "is_late", e->id == r->stored.proven && is_behind(r, progress));
 	pack_flag(&p, "is_proven", progress->result.applied == r->stored.proven && !r->spec.revert);
 	pack_flag(&p, "corrects", r->spec.correct_drift);
@@ -159,6 +206,7 @@ static void offer(const struct hub *h, const struct rollout *r, uint64_t digest,
 	progress->offered = progress->allowed = digest;
 	progress->offered_revision = r->revision;
 	progress->is_sent = true;
+	progress->has_site_window = s->spec.window[0];
 	hub_send(s->connection, &fleet_offer_type, &message);
 	buf_free(&context);
 }
@@ -172,7 +220,7 @@ bool hub_is_in_progress(const struct progress *p)
 static bool is_open(const struct rollout *r, const struct site *s, const struct progress *p)
 {
 	return r->stored.state != FLEET_STOPPED && s->spec.ring + r->stored.awaits_approval <= r->stored.ring &&
-	       !obstacle(&r->current, s) &&
+	       !obstacle(r, &r->current, s) &&
 	       (!r->spec.max_in_progress || r->in_progress < r->spec.max_in_progress || p->result.digest == p->wanted ||
 		p->offered == p->wanted);
 }
@@ -182,29 +230,43 @@ static bool is_withheld(const struct rollout *r)
 	return r->spec.paused || r->stored.has_rival || r->mistake.code;
 }
 
+bool hub_is_ahead(const struct rollout *r, const struct progress *p)
+{
+	return r->revision == r->created && p->result.applied != r->current.id &&
+	       p->result.applied_revision < r->stored.epoch &&
+	       p->result.applied_revision > r->stored.epoch - FLEET_EPOCH_GAP;
+}
+
+/* May a site that waits for an approval apply the proven documents with new values? */
+static bool takes_values(const struct rollout *r, const struct site *s, const struct progress *p)
+{
+	return s->spec.ring <= r->values.ring && p->result.applied == r->stored.proven &&
+	       (!r->spec.max_in_progress || r->values.in_progress < r->spec.max_in_progress ||
+		p->result.digest == p->fallback || p->offered == p->fallback);
+}
+
 /* The digest of the version that the site may apply now, or 0. */
 static uint64_t choose(const struct rollout *r, const struct site *s, const struct progress *p)
 {
-	bool is_current = r->current.id == r->stored.proven;
-	const struct edition *proven = is_current ? &r->current : &r->previous;
-	uint64_t digest = is_current ? p->wanted : p->fallback;
-
-	if (is_withheld(r) || !p->wanted || p->is_inherited)
+	if (is_withheld(r) || !p->wanted || s->credential.is_replaced || hub_is_ahead(r, p))
 		return 0;
 	if (is_open(r, s, p))
 		return p->wanted;
-	if (proven->id != r->stored.proven || !r->stored.proven_revision || obstacle(proven, s))
+	if (hub_proven(r)->id != r->stored.proven || !r->stored.proven_revision || obstacle(r, hub_proven(r), s))
 		return 0;
-	if (p->result.digest == digest)
-		return p->result.is_late || p->result.outcome == FLEET_PASSED ? digest : 0;
-	return is_behind(r, p) ? digest : 0;
+	if (takes_values(r, s, p))
+		return p->fallback;
+	if (p->result.digest == p->fallback)
+		return p->result.is_late || p->result.outcome == FLEET_PASSED ? p->fallback : 0;
+	return is_behind(r, p) ? p->fallback : 0;
 }
 
 /* A site keeps the offer, to try again and to find drift. */
-static bool needs_offer(const struct rollout *r, const struct progress *p, uint64_t digest)
+static bool needs_offer(const struct rollout *r, const struct site *s, const struct progress *p, uint64_t digest)
 {
-	return (p->result.digest != digest || p->result.held != r->revision) &&
-	       !(p->is_sent && p->offered == digest && p->offered_revision == r->revision);
+	return p->has_site_window != (s->spec.window[0] != '\0') ||
+	       ((p->result.digest != digest || p->result.held != hub_revision(r)) &&
+		!(p->is_sent && p->offered == digest && p->offered_revision == r->revision));
 }
 
 /* Sends one message at most, because that can close the connection. True: it was an offer. */
@@ -213,8 +275,9 @@ static bool serve(const struct hub *h, struct rollout *r, struct site *s, struct
 	uint64_t digest = choose(r, s, p);
 
 	p->allowed_uid = r->uid;
-	if (digest && needs_offer(r, p, digest)) {
-		r->in_progress += digest == p->wanted && p->offered != digest && p->result.digest != digest;
+	if (digest && needs_offer(r, s, p, digest)) {
+		*(digest == p->wanted ? &r->in_progress : &r->values.in_progress) +=
+			p->offered != digest && p->result.digest != digest;
 		offer(h, r, digest, s, p);
 		return true;
 	}

@@ -144,13 +144,6 @@ static const struct rollout *find_failure(const struct hub *h, const struct site
 	return NULL;
 }
 
-static uint32_t nodes_down(const struct fleet_report *r)
-{
-	uint64_t well = (uint64_t)r->nodes_up + r->nodes_asleep;
-
-	return r->nodes > well ? (uint32_t)(r->nodes - well) : 0;
-}
-
 /* A bit for each enum fleet_trouble_type. While the hub starts, the stored report counts. */
 static unsigned troubles_of(const struct hub *h, const struct site *s, usec_t now)
 {
@@ -160,11 +153,12 @@ static unsigned troubles_of(const struct hub *h, const struct site *s, usec_t no
 		return 1u << FLEET_SITE_OFFLINE;
 	return (unsigned)(site_outdated(s) != nullptr) << FLEET_SITE_OFFLINE |
 	       (unsigned)(s->report.critical > 0) << FLEET_SITE_CRITICAL |
-	       (unsigned)(nodes_down(&s->report) > 0) << FLEET_SITE_NODES_DOWN |
+	       (unsigned)(site_nodes_down(s) > 0) << FLEET_SITE_NODES_DOWN |
 	       (unsigned)(find_failure(h, s) != NULL) << FLEET_SITE_FAILED |
 	       (unsigned)(hub_find_drift(h, s) != NULL) << FLEET_SITE_DRIFTED |
 	       (unsigned)lacks_witness << FLEET_SITE_NO_WITNESS |
-	       (unsigned)(s->revocation.worst >= FLEET_REVOKED_REFUSED) << FLEET_SITE_UNREVOKED;
+	       (unsigned)(s->revocation.worst >= FLEET_REVOKED_REFUSED) << FLEET_SITE_UNREVOKED |
+	       (unsigned)s->credential.is_replaced << FLEET_SITE_REPLACED;
 }
 
 static void add_trouble(const struct hub *h, const struct site *s, enum fleet_trouble_type type, struct buf *list)
@@ -181,7 +175,7 @@ static void add_trouble(const struct hub *h, const struct site *s, enum fleet_tr
 	else if (type == FLEET_SITE_CRITICAL)
 		(void)snprintf(t.text, sizeof t.text, "site %s has a critical alert: %s", name, s->report.alert);
 	else if (type == FLEET_SITE_NODES_DOWN)
-		(void)snprintf(t.text, sizeof t.text, "site %s: %u of %u nodes are down", name, nodes_down(&s->report),
+		(void)snprintf(t.text, sizeof t.text, "site %s: %u of %u nodes are down", name, site_nodes_down(s),
 			       s->report.nodes);
 	else if (type == FLEET_SITE_FAILED)
 		(void)snprintf(t.text, sizeof t.text, "site %s has not passed rollout %s: %.230s", name, r->spec.name,
@@ -192,6 +186,8 @@ static void add_trouble(const struct hub *h, const struct site *s, enum fleet_tr
 	else if (type == FLEET_SITE_UNREVOKED)
 		(void)snprintf(t.text, sizeof t.text, "a person's access has not ended at site %s, which %s", name,
 			       fleet_revoked_reason(s->revocation.worst));
+	else if (type == FLEET_SITE_REPLACED)
+		(void)snprintf(t.text, sizeof t.text, "site %s: " FLEET_REPLACED_TEXT, name);
 	else
 		(void)snprintf(t.text, sizeof t.text, "site %s has asked for a witness, and has none", name);
 	message_encode(&fleet_trouble_type, &t, list);
@@ -209,6 +205,7 @@ void hub_send_troubles(struct hub *h, usec_t now)
 		struct site *s = h->sites[i];
 		unsigned present = troubles_of(h, s, now);
 
+		s->problems = present | hub_shared_problems(h, s);
 		s->named &= (uint8_t)present;
 		for (unsigned type = 0; present >> type; type++) {
 			if ((present & ~s->named) >> type & 1 && n++ < FLEET_TROUBLES_MAX)
@@ -225,6 +222,7 @@ void hub_send_troubles(struct hub *h, usec_t now)
 		if (others[type] > 0)
 			message_encode(&fleet_trouble_type, &t, &list);
 	}
+	hub_add_shared_troubles(h, now, &list);
 	if (!h->has_sent_troubles || list.len != h->troubles.len ||
 	    (list.len > 0 && memcmp(list.data, h->troubles.data, list.len) != 0))
 		web_pipe_put(&h->kedged, &fleet_troubles_type, &(struct fleet_troubles){fleet_view(&list)});

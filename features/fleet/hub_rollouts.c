@@ -40,11 +40,11 @@ static bool is_awaited(const struct site *s, const struct progress *p, usec_t no
 
 static void explain_delay(const struct rollout *r, const struct site *s, const struct progress *p, struct err *ret)
 {
-	usec_t wall = clock_wall(), opens = p->result.wants_permit ? hub_restart_time(r, s, wall) : wall;
+	usec_t wall = clock_wall(), opens = p->result.wants_permit ? hub_restart_time(r, s, p, wall) : wall;
 	const char *note = "";
 	char time[32] = "";
 
-	if (p->result.wants_permit && !r->spec.restart && hub_outcome(p) == FLEET_PENDING)
+	if (hub_lacks_restart(r, p) && hub_outcome(p) == FLEET_PENDING)
 		note = "; set restart: true";
 	if (opens > wall && opens != USEC_INFINITY) {
 		note = "; the window opens at ";
@@ -76,7 +76,7 @@ static void count_failure(struct rollout *r, const struct site *s, const struct 
 
 static bool is_stuck(const struct rollout *r, const struct progress *p)
 {
-	return p->result.digest == p->wanted && (p->result.is_stuck || (p->result.wants_permit && !r->spec.restart));
+	return p->result.digest == p->wanted && (p->result.is_stuck || hub_lacks_restart(r, p));
 }
 
 /* After a restart of the hub, a site that has not reconnected yet may be soaking. */
@@ -117,7 +117,16 @@ static void count_site(struct rollout *r, const struct site *s, const struct pro
 {
 	const char *upgrade = hub_needs_upgrade(r, s, p);
 
-	if (upgrade || lacks_value(p)) {
+	if (s->credential.is_replaced) {
+		r->rings[s->spec.ring].offline++;
+		if (!c->notice.code)
+			(void)err_set(&c->notice, PROTO_E_INVALID, "site %s: " FLEET_REPLACED_TEXT, s->spec.name);
+	} else if (hub_is_ahead(r, p)) {
+		r->rings[s->spec.ring].excused++;
+		(void)err_set(&c->failure, PROTO_E_CONFLICT,
+			      "site %s has newer documents than the hub's backup: apply those, or raise attempt",
+			      s->spec.name);
+	} else if (upgrade || lacks_value(p)) {
 		r->rings[s->spec.ring].incomplete++;
 		c->status.lacks_values = true;
 		if (!c->notice.code)
@@ -189,6 +198,50 @@ static void count(struct hub *h, struct rollout *r, usec_t now, struct census *c
 	tolerate_stalled(r, c);
 }
 
+static void count_held_site(struct rollout *r, const struct site *s, const struct progress *p, struct fleet_ring *ring)
+{
+	enum fleet_outcome outcome = p->result.digest == p->fallback ? p->result.outcome : FLEET_PENDING;
+	bool has_begun = p->result.digest == p->fallback || p->offered == p->fallback;
+
+	if (outcome == FLEET_PASSED)
+		ring->passed++;
+	else if (!site_is_online(s) && !has_begun)
+		ring->offline++;
+	else if (p->result.applied != r->stored.proven || p->result.cause == FLEET_CAUSE_VALUE ||
+		 hub_needs_upgrade(r, s, p) || (has_begun && p->result.is_late))
+		ring->excused++;
+	else if (outcome >= FLEET_REFUSED)
+		ring->failed++;
+	else
+		ring->busy++;
+	r->values.in_progress += has_begun && outcome <= FLEET_SOAKING;
+}
+
+/* Decide how far new values go behind a ring that awaits approval. The earlier rings have passed with them, and the
+ * others get them in the same order as documents. */
+static void decide_values(struct hub *h, struct rollout *r)
+{
+	struct fleet_ring rings[FLEET_RINGS_MAX + 1] = {0};
+	struct fleet_decision d;
+	uint32_t failed = 0;
+
+	r->values.ring = r->values.in_progress = 0;
+	if (!r->stored.awaits_approval)
+		return;
+	for (size_t i = 0; i < h->n_sites; i++) {
+		struct site *s = h->sites[i];
+		const struct progress *p = hub_progress(s, (size_t)(r - h->rollouts));
+
+		if (p->fallback && s->spec.ring >= r->stored.ring)
+			count_held_site(r, s, p, &rings[s->spec.ring]);
+	}
+	for (struct fleet_ring *ring = rings; ring <= rings + FLEET_RINGS_MAX; ring++)
+		if ((failed += ring->failed) <= r->spec.tolerate && ring->passed > 0)
+			ring->failed = 0;
+	d = fleet_decide(rings, r->stored.ring);
+	r->values.ring = d.state == FLEET_STOPPED ? 0 : d.ring;
+}
+
 /* New values or sites take a rollout back to the first ring that has any. */
 static uint32_t ring_reached(const struct rollout_status *stored, const struct rollout_status *now)
 {
@@ -211,6 +264,12 @@ static bool stays_stopped(const struct hub *h, const struct rollout *r)
 	return !r->stored.has_contents || !(r->stored.has_rival || r->stored.lacks_values);
 }
 
+static bool are_equal(const struct rollout_runs *a, const struct rollout_runs *b)
+{
+	return a->count == b->count && a->proven == b->proven && a->schedule == b->schedule && a->due == b->due &&
+	       strcmp(a->version, b->version) == 0 && strcmp(a->proven_version, b->proven_version) == 0;
+}
+
 static bool is_stored(const struct rollout *r, const struct rollout_status *s)
 {
 	const struct rollout_status *old = &r->stored;
@@ -220,7 +279,8 @@ static bool is_stored(const struct rollout *r, const struct rollout_status *s)
 	       old->lacks_sites == s->lacks_sites && old->has_rival == s->has_rival &&
 	       old->awaits_approval == s->awaits_approval && old->is_blocked == s->is_blocked &&
 	       old->proven_revision == s->proven_revision && old->culprit_digest == s->culprit_digest &&
-	       memcmp(old->contents, s->contents, sizeof s->contents) == 0;
+	       memcmp(old->contents, s->contents, sizeof s->contents) == 0 && old->id == r->uid &&
+	       are_equal(&old->runs, &s->runs);
 }
 
 /* Name what the rollout waits for. */
@@ -263,6 +323,9 @@ static void decide(struct hub *h, struct rollout *r, struct census *c)
 	}
 	if (!c->failure.code)
 		d = fleet_decide(r->rings, d.ring);
+	if (!c->excuse.code && hub_find_unscheduled(h, r))
+		(void)err_set(&c->excuse, PROTO_E_INVALID, "its schedule ignores the rings until site %s is upgraded",
+			      hub_find_unscheduled(h, r)->spec.name);
 	explain(r, &d, c);
 	c->status.state = d.state;
 	c->status.ring = d.ring;
@@ -272,7 +335,7 @@ static void decide(struct hub *h, struct rollout *r, struct census *c)
 	c->status.proven = d.state == FLEET_COMPLETE ? r->current.id : r->stored.proven;
 	c->status.proven_revision = r->stored.proven_revision;
 	if (d.state == FLEET_COMPLETE && (r->stored.proven != r->current.id || !r->stored.proven_revision))
-		c->status.proven_revision = r->revision;
+		c->status.proven_revision = hub_revision(r);
 }
 
 static void assess(struct hub *h, struct rollout *r, usec_t now, struct census *c)
@@ -298,10 +361,12 @@ static bool step(struct hub *h, struct rollout *r, usec_t now)
 	} else {
 		assess(h, r, now, &c);
 	}
+	hub_follow_schedule(h, r, &c.status);
 	if (!is_stored(r, &c.status)) {
 		hub_save_status(h, r, &c.status, now);
 		return false;
 	}
+	decide_values(h, r);
 	hub_send_offers(h, r, now);
 	return true;
 }

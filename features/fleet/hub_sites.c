@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The hub's copy of its sites. A connection lasts only as long as its key is listed. */
 #include "features/fleet/hub.h"
+#include "base/features.h"
 #include "features/fleet/files/rollout.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+constexpr usec_t RELEASE_AGAIN_AFTER = 2 * USEC_PER_SEC;
 
 static size_t position(const struct hub *h, const char *name)
 {
@@ -61,6 +64,7 @@ static void read_spec(struct site *s, const struct fleet_row *row)
 	memcpy(s->spec.witness_address, spec.witness_address, sizeof spec.witness_address);
 	memcpy(s->spec.witness_host, spec.witness_host, sizeof spec.witness_host);
 	s->spec.max_witnesses = spec.max_witnesses;
+	memcpy(s->spec.hub_addresses, spec.hub_addresses, sizeof spec.hub_addresses);
 	buf_free(&s->spec.secrets);
 	if (unpack_str(unpack_key(fleet_open(&u, row->secret), "secrets"), spec.secrets, sizeof spec.secrets))
 		(void)fleet_read_site_secrets(spec.secrets, &s->spec.secrets, NULL);
@@ -119,6 +123,10 @@ void hub_take_row(struct hub *h, const struct fleet_row *row)
 {
 	h->is_listing = row->kind[0] != '\0';
 	h->listed = h->is_listing ? h->listed : row->revision;
+	if (!h->is_listing) {
+		h->level = row->level;
+		memcpy(h->addresses, row->addresses, sizeof h->addresses);
+	}
 	if (!h->is_listing)
 		end_listing(h);
 	else if (strcmp(row->kind, FLEET_SITE_KIND) == 0)
@@ -127,4 +135,47 @@ void hub_take_row(struct hub *h, const struct fleet_row *row)
 		hub_take_revocation(h, row);
 	else
 		hub_take_rollout(h, row);
+}
+
+static void release(struct hub *h, struct site *s, usec_t now)
+{
+	struct fleet_credential credential = s->credential;
+	struct fleet_save save = {.revision = s->revision};
+	struct buf state = {0};
+
+	s->next_release = now + RELEASE_AGAIN_AFTER;
+	credential.is_replaced = false;
+	message_encode(&fleet_credential_type, &credential, &state);
+	memcpy(save.name, s->spec.name, sizeof save.name);
+	save.value = fleet_view(&state);
+	web_pipe_put(&h->kedged, &fleet_save_type, &save);
+	buf_free(&state);
+}
+
+/* This may close the connection. */
+static void send_addresses(const struct hub *h, struct site *s)
+{
+	uint32_t sum = crc32c(fleet_addresses_sum(h->addresses), s->spec.hub_addresses, strlen(s->spec.hub_addresses));
+	struct fleet_addresses message;
+
+	if (s->report.level < FEATURE_FLEET_RUNS || s->connection->addresses == sum)
+		return;
+	s->connection->addresses = sum;
+	memcpy(message.given, s->spec.hub_addresses, sizeof message.given);
+	memcpy(message.nodes, h->addresses, sizeof message.nodes);
+	hub_send(s->connection, &fleet_addresses_type, &message);
+}
+
+void hub_step_sites(struct hub *h, usec_t now)
+{
+	for (size_t i = 0; i < h->n_sites; i++) {
+		struct site *s = h->sites[i];
+
+		if (!site_is_online(s))
+			continue;
+		if (s->credential.is_replaced && s->report.has_backups && s->report.has_data &&
+		    !s->report.is_rebuilding && now >= s->next_release)
+			release(h, s, now);
+		send_addresses(h, s);
+	}
 }

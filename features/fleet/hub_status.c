@@ -45,7 +45,8 @@ static struct fleet_outcome_row describe_outcome(const struct rollout *r, const 
 	static const char *const names[FLEET_OUTCOMES] = {"pending", "soaking", "passed", "refused", "alerted"};
 	bool is_current = at->result.digest == at->wanted,
 	     is_previous = !is_current && at->fallback && at->result.digest == at->fallback;
-	const char *upgrade = hub_needs_upgrade(r, s, at), *text = is_current || is_previous ? at->result.text : "";
+	const char *upgrade = s->credential.is_replaced ? FLEET_REPLACED_TEXT : hub_needs_upgrade(r, s, at);
+	const char *text = is_current || is_previous ? at->result.text : "";
 
 	return (struct fleet_outcome_row){
 		.name = r->spec.name,
@@ -63,6 +64,7 @@ static void pack_site(const struct hub *h, const struct site *s, struct pack *p)
 				     .n_labels = s->spec.n_labels,
 				     .labels = s->spec.labels,
 				     .seen = s->seen_wall,
+				     .problems = s->problems,
 				     .report = describe_report(&s->report)};
 
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
@@ -85,6 +87,7 @@ static struct fleet_rollout_row describe_rollout(const struct rollout *r)
 					.ring = r->stored.ring <= FLEET_RINGS_MAX ? r->stored.ring : 0};
 	struct calendar window;
 
+	row.next_run = r->spec.paused || r->spec.revert ? 0 : r->stored.runs.due;
 	for (const struct fleet_ring *ring = r->rings; ring <= r->rings + FLEET_RINGS_MAX; ring++) {
 		row.sites +=
 			ring->passed + ring->failed + ring->busy + ring->offline + ring->incomplete + ring->excused;
@@ -98,21 +101,24 @@ static struct fleet_rollout_row describe_rollout(const struct rollout *r)
 
 void hub_answer_status(struct hub *h, const struct fleet_call *call)
 {
-	char after[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
+	char after[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "", problem[NAME_BYTES_MAX] = "";
 	struct fleet_reply reply = {.id = call->id};
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 	struct fleet_page page = {0};
-	unsigned position = 0;
+	unsigned position = 0, problems;
 	struct unpack u;
 	size_t i;
 
 	(void)unpack_str(unpack_key(fleet_open(&u, call->params), "after"), after, sizeof after);
 	(void)unpack_str(unpack_key(u.root, "name"), name, sizeof name);
+	(void)unpack_str(unpack_key(u.root, "problem"), problem, sizeof problem);
 	unpack_free(&u);
+	problems = fleet_problems_named(problem);
 	(void)result_pack_until(&p, &fleet_page_result, &page, &position);
 	for (i = 0; i < h->n_sites && result.len < PAGE_BYTES; i++)
-		if (name[0] ? strcmp(h->sites[i]->spec.name, name) == 0 : strcmp(h->sites[i]->spec.name, after) > 0)
+		if ((name[0] ? strcmp(h->sites[i]->spec.name, name) == 0 : strcmp(h->sites[i]->spec.name, after) > 0) &&
+		    (!problems || h->sites[i]->problems & problems))
 			pack_site(h, h->sites[i], &p);
 	page.next = i < h->n_sites ? h->sites[i - 1]->spec.name : nullptr;
 	for (i = 0; i < FLEET_ROLLOUTS_MAX; i++)

@@ -53,8 +53,10 @@ static void read_editions(struct rollout *r, const struct msgpack_object *secret
 	if (has_previous && !r->spec.revert && fleet_check_documents(previous, &earlier, &(struct err){0}) == 0) {
 		set_edition(r, previous, &r->previous);
 		r->previous.level = fleet_level_needed(&earlier);
+		(void)fleet_find_schedule(&earlier, r->previous.schedule, nullptr);
 	}
 	r->current.level = fleet_level_needed(&r->parsed);
+	(void)fleet_find_schedule(&r->parsed, r->current.schedule, nullptr);
 	buf_free(&earlier);
 }
 
@@ -80,6 +82,8 @@ static void read_spec(struct rollout *r, const struct fleet_row *row)
 	clear(r);
 	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
 	r->uid = hub_digest(&input);
+	(void)unpack_u64(unpack_key(fleet_open(&u, row->status), "id"), &r->uid);
+	unpack_free(&u);
 	r->created = row->uid;
 	r->revision = row->revision;
 	r->moved = clock_boottime();
@@ -107,44 +111,17 @@ static bool set_secrets(struct edition *e, struct message_bin values)
 	return true;
 }
 
-static uint64_t inheritance_of(const struct rollout *r)
-{
-	struct buf input = {0};
-
-	buf_printf(&input, "%llu\n", (unsigned long long)r->current.version);
-	buf_append(&input, r->current.secrets.data, r->current.secrets.len);
-	return hub_digest(&input);
-}
-
-/* A rebuild gives a rollout a new ID, for which the sites have no results. It must not be sent to them again. */
+/* A rollout that was complete begins again at the first ring, where the results of the sites take it further. One from
+ * a backup without its ID would be new to them. */
 static void read_rebuilt(struct rollout *r, const char *state)
 {
-	if (strcmp(state, "complete") == 0) {
-		r->stored.inherited = inheritance_of(r);
+	if (strcmp(state, "complete") == 0 && r->stored.id)
 		return;
-	}
 	r->stored.state = FLEET_STOPPED;
-	text_fit(r->reason, sizeof r->reason, "it was not complete when the hub was rebuilt");
-}
-
-void hub_inherit(struct hub *h)
-{
-	for (struct rollout *r = h->rollouts; r < h->rollouts + FLEET_ROLLOUTS_MAX; r++) {
-		if (!r->uid || !r->stored.inherited || r->stored.inherited != inheritance_of(r))
-			continue;
-		for (size_t i = 0; i < h->n_sites; i++) {
-			struct site *s = h->sites[i];
-
-			if (s->revision < r->created && s->credential.key[0] && site_is_selected(r, s))
-				*hub_progress(s, (size_t)(r - h->rollouts)) = (struct progress){
-					.rollout_stamp = r->stamp,
-					.site_revision = s->revision,
-					.wanted = r->stored.inherited,
-					.is_inherited = true,
-					.result = {
-						.uid = r->uid, .digest = r->stored.inherited, .outcome = FLEET_PASSED}};
-		}
-	}
+	text_fit(r->reason, sizeof r->reason,
+		 strcmp(state, "complete") == 0
+			 ? "the hub's backup is of an earlier release: raise attempt to check the sites"
+			 : "it was not complete when the hub was rebuilt");
 }
 
 static void read_status(struct rollout *r, const struct msgpack_object *status)
@@ -154,13 +131,15 @@ static void read_status(struct rollout *r, const struct msgpack_object *status)
 	uint64_t version = 0, ring = 0, tolerate = 0;
 
 	*s = (struct rollout_status){0};
-	(void)unpack_u64(unpack_key(status, "proven"), &s->proven);
-	(void)unpack_u64(unpack_key(status, "proven_revision"), &s->proven_revision);
+	fleet_read_lasting(status, s);
 	if (r->revision == r->created && unpack_str(unpack_key(status, "rebuilt"), state, sizeof state))
 		read_rebuilt(r, state);
 	if (!unpack_u64(unpack_key(status, "version"), &version) || version != r->current.version)
 		return;
-	(void)unpack_u64(unpack_key(status, "inherited"), &s->inherited);
+	(void)unpack_str(unpack_key(status, "run_version"), s->runs.version, sizeof s->runs.version);
+	(void)unpack_u64(unpack_key(status, "run_ring"), &ring);
+	s->runs.ring = (uint32_t)ring;
+	ring = 0;
 	(void)unpack_u64(unpack_key(status, "revision"), &s->revision);
 	(void)unpack_str(unpack_key(status, "state"), state, sizeof state);
 	(void)unpack_u64(unpack_key(status, "ring"), &ring);
@@ -203,15 +182,21 @@ void hub_take_rollout(struct hub *h, const struct fleet_row *row)
 		r->stamp = ++h->stamps;
 	r->listing = h->listing;
 	read_status(r, fleet_open(&u, row->status));
+	/* A site that has connected before the rollout was restored sends its results again. */
+	for (size_t i = 0; row->has_changed && unpack_key(u.root, "rebuilt") && i < h->n_sites; i++)
+		hub_close(h->sites[i]->connection);
 	unpack_free(&u);
 }
 
 void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_status *s, usec_t now)
 {
 	struct fleet_save request = {.is_rollout = true, .revision = r->revision};
+	char reason[sizeof r->reason];
 	struct fleet_saved_row row = {.status = s,
+				      .id = r->uid,
+				      .epoch = r->stored.epoch,
 				      .state = hub_state_name(s->state),
-				      .reason = r->reason,
+				      .reason = reason,
 				      .site = s->culprit,
 				      .has_reason = s->state == FLEET_STOPPED || s->is_blocked,
 				      .ring = s->ring <= FLEET_RINGS_MAX ? s->ring : 0,
@@ -225,11 +210,14 @@ void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_stat
 	if (now < r->next_save)
 		return;
 	r->next_save = now + SAVE_AGAIN_AFTER;
-	if (r->stored.inherited == inheritance_of(r))
-		row.inherited = r->stored.inherited;
 	while (row.n_digests > 0 && !s->contents[row.n_digests])
 		row.n_digests--;
-	result_encode(&fleet_saved_result, &row, &status);
+	for (size_t size = sizeof reason; status.len == 0 || status.len > RESOURCE_STATUS_BYTES_MAX; size /= 2) {
+		CHECK(size > 0); /* all other keys fit */
+		text_fit(reason, size, r->reason);
+		status.len = 0;
+		result_encode(&fleet_saved_result, &row, &status);
+	}
 	memcpy(request.name, r->spec.name, sizeof request.name);
 	request.value = fleet_view(&status);
 	web_pipe_put(&h->kedged, &fleet_save_type, &request);

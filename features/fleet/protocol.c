@@ -37,7 +37,9 @@ TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32,
      F(BOOL, knows_updates), F(BOOL, knows_security), F(U32, updates), F(U32, security), F(U32, reboots),
      F(U32, nodes_asleep), F(U32, clean), F(U32, vulnerable), F(U32, unknown), MONTH(0), MONTH(1),
      F(U32, cluster_level), F(STR, risk), F(BOOL, wants_witness), F(BOOL, is_witness_host), F(U32, witnesses),
-     F(U32, vms_not_up), F(BOOL, is_unverified), F(BOOL, delegates_identity), F(BOOL, delegates_secrets));
+     F(U32, vms_not_up), F(BOOL, is_unverified), F(BOOL, delegates_identity), F(BOOL, delegates_secrets),
+     F(BOOL, has_failed_update), F(BOOL, has_overdue_update), F(BOOL, has_data), F(BOOL, is_rebuilding),
+     F(U32, addresses));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),
@@ -46,7 +48,7 @@ TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, so
 #define S struct fleet_result
 TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text), F(BOOL, wants_permit),
      F(U32, cause), F(U64, applied), F(U64, applied_revision), F(U64, held), F(BOOL, is_late), F(BOOL, is_stuck),
-     F(STR, drift));
+     F(STR, drift), F(BOOL, wants_window), F(STR, version));
 #undef S
 #define S struct fleet_terms
 TYPE(terms, FLEET_TERMS, F(U64, uid), F(U64, digest));
@@ -73,20 +75,26 @@ TYPE(keep, FLEET_KEEP, F(BIN, list));
 TYPE(kept, FLEET_KEPT, F(STR, site), F(U64, uid), F(BIN, status));
 #undef S
 #define S struct fleet_permit
-TYPE(permit, FLEET_PERMIT, F(U64, uid), F(U64, digest));
+TYPE(permit, FLEET_PERMIT, F(U64, uid), F(U64, digest), F(BOOL, is_window_only));
+#undef S
+#define S struct fleet_addresses
+TYPE(addresses, FLEET_ADDRESSES, F(STR, given), F(STR, nodes));
 #undef S
 #define S struct fleet_row
 TYPE(row, FLEET_ROW, F(STR, kind), F(STR, name), F(U64, uid), F(U64, revision), F(BOOL, has_changed), F(BIN, spec),
-     F(BIN, secret), F(BIN, status), F(BIN, values), F(BIN, previous_values), F(U32, level));
+     F(BIN, secret), F(BIN, status), F(BIN, values), F(BIN, previous_values), F(U32, level), F(STR, addresses));
 #undef S
 #define S struct fleet_save
 TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, revision), F(BIN, value),
-     F(BOOL, is_revocation));
+     F(BOOL, is_revocation), F(BOOL, is_enrolment));
 #undef S
 #define S struct fleet_summary
 TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, reserved), F(BOOL, is_connected), F(STR, problem),
      F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot), F(U32, at_risk), F(U32, drifted), F(U32, unrevoked),
-     F(U32, unchecked));
+     F(U32, unchecked), F(U32, problems[0]), F(U32, problems[1]), F(U32, problems[2]), F(U32, problems[3]),
+     F(U32, problems[4]), F(U32, problems[5]), F(U32, problems[6]), F(U32, problems[7]), F(U32, problems[8]),
+     F(U32, problems[9]), F(U32, problems[10]), F(U32, problems[11]), F(U32, problems[12]));
+static_assert(FLEET_TROUBLE_TYPES == 13, "the summary has a field for each problem");
 #undef S
 #define S struct fleet_figures
 TYPE(figures, FLEET_FIGURES, F(BIN, list));
@@ -95,13 +103,14 @@ TYPE(figures, FLEET_FIGURES, F(BIN, list));
 TYPE(figure, FLEET_FIGURE, F(STR, site), F(BOOL, is_previous), F(U32, lowest_ppm), F(U32, incidents));
 #undef S
 #define S struct fleet_credential
-TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), F(BOOL, is_enrolled));
+TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), F(BOOL, is_enrolled),
+     F(BOOL, is_replaced), F(STR, told), F(STR, worked), F(U32, link_addresses));
 #undef S
 #define S struct fleet_record
 TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, result.outcome), F(STR, result.text),
      F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven), F(STR, objects), F(U32, result.cause),
      F(U64, result.applied), F(U64, result.applied_revision), F(BOOL, result.is_late), F(STR, stopped),
-     F(BOOL, converges), F(BOOL, is_applied));
+     F(BOOL, converges), F(BOOL, is_applied), F(STR, result.version));
 #undef S
 #define S struct fleet_revocation
 TYPE(revocation, FLEET_REVOCATION, F(U64, id), F(U64, created), F(STR, user), F(STR, subject), F(STR, by),
@@ -131,6 +140,22 @@ const struct msgpack_object *fleet_open(struct unpack *u, struct message_bin pac
 	return packed.n > 0 && unpack_open(u, packed.p, packed.n) == 0 ? u->root : NULL;
 }
 
+void fleet_copy_except(const struct msgpack_object *map, const char *keys, struct pack *p)
+{
+	const struct msgpack_object *key, *value;
+
+	for (size_t i = 0; unpack_pair(map, i, &key, &value); i++) {
+		char name[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
+
+		(void)unpack_str(key, name, sizeof name);
+		(void)snprintf(word, sizeof word, " %s ", name);
+		if (!strstr(keys, word)) {
+			pack_copy(p, key);
+			pack_copy(p, value);
+		}
+	}
+}
+
 struct message_bin fleet_state_of(struct message_bin secret)
 {
 	struct message_bin state = {0};
@@ -146,6 +171,33 @@ bool fleet_month_is_news(const struct fleet_month *reported, const struct fleet_
 	return strcmp(current->month, reported->month) != 0 || current->vms != reported->vms ||
 	       current->missed != reported->missed || current->interruptions != reported->interruptions ||
 	       current->lowest_ppm < reported->lowest_ppm;
+}
+
+uint32_t fleet_addresses_sum(const char *addresses)
+{
+	return crc32c(0, addresses, strlen(addresses));
+}
+
+const char *fleet_problem_name(enum fleet_trouble_type type, char ret[NAME_BYTES_MAX])
+{
+	const char *name = FLEET_PROBLEMS;
+
+	CHECK(type < FLEET_TROUBLE_TYPES);
+	for (unsigned i = 0; i < type; i++)
+		name += strcspn(name, "|") + 1;
+	(void)snprintf(ret, NAME_BYTES_MAX, "%.*s", (int)strcspn(name, "|"), name);
+	return ret;
+}
+
+unsigned fleet_problems_named(const char *name)
+{
+	char other[NAME_BYTES_MAX];
+	unsigned bits = 0;
+
+	for (unsigned type = 0; type < FLEET_TROUBLE_TYPES; type++)
+		if (strcmp(name, "any") == 0 || strcmp(name, fleet_problem_name(type, other)) == 0)
+			bits |= 1u << type;
+	return bits;
 }
 
 void fleet_key_new(char ret[FLEET_KEY_BYTES])

@@ -28,7 +28,10 @@
 #define FLEET_STATE_KEY            "state"         /* among the write-only values of a site or a link */
 #define FLEET_IMAGE_PREFIX         "fleet-update-" /* in the names of the hub's images that its sites can read */
 #define FLEET_PIECE_BYTES_MAX      (256u << 10)
-#define FLEET_PROBE_ID             UINT64_MAX /* see struct fleet_hub_release */
+#define FLEET_PROBE_ID             UINT64_MAX   /* see struct fleet_hub_release */
+#define FLEET_EPOCH_GAP            (1ULL << 32) /* added to the revisions that sites see, by each rebuild of a hub */
+#define FLEET_VERSION_BYTES        32
+#define FLEET_REPLACED_TEXT        "it was replaced, and gets no rollout until its data is restored"
 #define FLEET_BUSY_TEXT            "the hub is busy with other downloads: retry later"
 
 enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
@@ -60,6 +63,7 @@ enum fleet_message {
 	FLEET_REVOKED,
 	FLEET_READ,
 	FLEET_PIECE,
+	FLEET_ADDRESSES,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
 /* Of a refusal. An old record of a site leaves it unknown. */
@@ -126,6 +130,10 @@ struct fleet_report {
 	uint32_t vms_not_up; /* they run, but the guest is booting or not responding */
 	bool is_unverified;  /* it has no risk, but a rehearsal is pending */
 	bool delegates_identity, delegates_secrets;
+	bool has_failed_update, has_overdue_update;
+	bool has_data;      /* it has VMs, or a rebuild has succeeded */
+	bool is_rebuilding; /* its last rebuild has not succeeded */
+	uint32_t addresses; /* fleet_addresses_sum() of the hub's addresses that it has stored */
 };
 
 struct fleet_offer {
@@ -133,7 +141,9 @@ struct fleet_offer {
 	uint64_t uid, digest, soak;
 	struct message_bin documents;
 	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], revision}, and the flags
-	 * has_window, is_revert, is_late, is_proven, corrects and prunes, which are true or absent. */
+	 * has_window, is_revert, is_late, is_proven, corrects and prunes, which are true or absent. If the hub starts
+	 * the runs of the documents' schedule: `run`, which the site adds to their attempts, and the `version` of the
+	 * earlier rings. */
 	struct message_bin context;
 };
 
@@ -149,6 +159,8 @@ struct fleet_result {
 	bool is_late;             /* the documents had completed before, so a failure is the site's own */
 	bool is_stuck;            /* it waits for something that the rollout does not bring about */
 	char drift[REASON_BYTES_MAX];
+	bool wants_window;                 /* the permit that it wants needs no `restart`, only an open window */
+	char version[FLEET_VERSION_BYTES]; /* the release of Kedge with which a host update has passed */
 };
 
 /* The version that the site may apply, or try again, until the next offer or terms, or the end of the connection. */
@@ -167,6 +179,13 @@ struct fleet_witness {
 /* The site may restart one VM of this version within FLEET_PERMIT_TIME. */
 struct fleet_permit {
 	uint64_t uid, digest;
+	bool is_window_only; /* it answers wants_window, and allows no restart of a VM */
+};
+
+/* Where the site reaches its hub. Each is a list of HOST:PORT, or "". */
+struct fleet_addresses {
+	char given[FLEET_ADDRESSES_BYTES_MAX]; /* the hub-addresses of the site */
+	char nodes[FLEET_ADDRESSES_BYTES_MAX];
 };
 
 /* From a site's kedged to that of the hub, whose kedge-fleet sets @site. */
@@ -194,9 +213,10 @@ struct fleet_row {
 	uint64_t uid, revision;
 	bool has_changed; /* otherwise @spec and @secret are omitted */
 	struct message_bin spec, secret, status;
-	struct message_bin values;          /* of a rollout: a packed map of its secrets */
-	struct message_bin previous_values; /* the same for FLEET_PREVIOUS_KEY */
-	uint32_t level;                     /* of the cluster, at the end of the list; for release 0.12 */
+	struct message_bin values;                 /* of a rollout: a packed map of its secrets */
+	struct message_bin previous_values;        /* the same for FLEET_PREVIOUS_KEY */
+	uint32_t level;                            /* of the cluster, at the end of the list */
+	char addresses[FLEET_ADDRESSES_BYTES_MAX]; /* of its nodes; likewise */
 };
 
 /* Replaces the status of a rollout, or FLEET_STATE_KEY of a site, a revocation or the link. */
@@ -207,7 +227,30 @@ struct fleet_save {
 	uint64_t revision; /* a precondition; 0: none */
 	struct message_bin value;
 	bool is_revocation;
+	bool is_enrolment;
 };
+
+/* The problems of a site. Each has an alert. */
+enum fleet_trouble_type {
+	FLEET_SITE_OFFLINE,
+	FLEET_SITE_CRITICAL,
+	FLEET_SITE_NODES_DOWN,
+	FLEET_SITE_FAILED,
+	FLEET_SITE_DRIFTED,
+	FLEET_SITE_NO_WITNESS,
+	FLEET_SITE_UNREVOKED,
+	FLEET_SITE_REPLACED,
+	FLEET_SITE_BACKUPS, /* from here, one alert names all sites */
+	FLEET_SITE_FAILOVER,
+	FLEET_SITE_UPDATE,
+	FLEET_SITE_VERSION,
+	FLEET_SITE_ADDRESS,
+	FLEET_TROUBLE_TYPES,
+	FLEET_SHARED_FIRST = FLEET_SITE_BACKUPS,
+};
+/* Their names, in that order. */
+#define FLEET_PROBLEMS \
+	"offline|critical|nodes|rollout|drift|witness|revocation|replaced|backups|failover|update|version|address"
 
 /* Every second. */
 struct fleet_summary {
@@ -220,6 +263,7 @@ struct fleet_summary {
 	uint32_t at_risk, drifted;           /* likewise */
 	uint32_t unrevoked;                  /* sites of a hub with an open revocation */
 	uint32_t unchecked; /* and those that do not know of every node whether it lacks security fixes */
+	uint32_t problems[FLEET_TROUBLE_TYPES]; /* the sites that have each */
 };
 
 /* For the metrics of a hub, after a change. */
@@ -231,17 +275,6 @@ struct fleet_figure {
 	char site[NAME_BYTES_MAX];
 	bool is_previous;
 	uint32_t lowest_ppm, incidents;
-};
-
-enum fleet_trouble_type {
-	FLEET_SITE_OFFLINE,
-	FLEET_SITE_CRITICAL,
-	FLEET_SITE_NODES_DOWN,
-	FLEET_SITE_FAILED,
-	FLEET_SITE_DRIFTED,
-	FLEET_SITE_NO_WITNESS,
-	FLEET_SITE_UNREVOKED,
-	FLEET_TROUBLE_TYPES
 };
 
 /* For the alerts of a hub, after a change. */
@@ -273,6 +306,10 @@ struct fleet_credential {
 	char key[FLEET_KEY_BYTES];
 	uint64_t expires; /* hub: of the token, on the wall clock */
 	bool is_enrolled; /* site: the hub has accepted the key, so the token is never used again */
+	bool is_replaced; /* hub: another cluster has enrolled under this name, and has yet to restore the data */
+	/* Site: the addresses that the hub has sent last, and those of its lists that last worked. */
+	char told[FLEET_ADDRESSES_BYTES_MAX], worked[FLEET_ADDRESSES_BYTES_MAX];
+	uint32_t link_addresses; /* site: fleet_addresses_sum() of the link's own, when it was told */
 };
 
 /* At a site, one for each rollout follows the credential. */
@@ -326,18 +363,26 @@ extern const struct message_type fleet_call_type, fleet_reply_type, fleet_ping_t
 	fleet_report_type, fleet_offer_type, fleet_result_type, fleet_row_type, fleet_save_type, fleet_summary_type,
 	fleet_credential_type, fleet_record_type, fleet_permit_type, fleet_figures_type, fleet_figure_type,
 	fleet_terms_type, fleet_witness_type, fleet_troubles_type, fleet_trouble_type, fleet_keep_type, fleet_kept_type,
-	fleet_revocation_type, fleet_revoked_type, fleet_read_type, fleet_piece_type;
+	fleet_revocation_type, fleet_revoked_type, fleet_read_type, fleet_piece_type, fleet_addresses_type;
 
 /* [any] False: @frame is not a valid message of this @type. */
 bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret);
 /* [any] NULL if @packed is empty or invalid. unpack_free() @u afterwards. */
 const struct msgpack_object *fleet_open(struct unpack *u, struct message_bin packed);
+/* [any] Pack the pairs of @map, except those whose keys are in @keys, which has spaces around each. */
+void fleet_copy_except(const struct msgpack_object *map, const char *keys, struct pack *p);
 /* [any] FLEET_STATE_KEY of the write-only values @secret; may be empty. */
 struct message_bin fleet_state_of(struct message_bin secret);
 /* [any] Identifies the documents that the status of a rollout calls `proven`. It is exact in JSON. */
 uint64_t fleet_documents_id(const char *documents);
 /* [any] False if at most the availability has risen since it was @reported. The incidents are not compared. */
 bool fleet_month_is_news(const struct fleet_month *reported, const struct fleet_month *current);
+/* [any] The checksum of a list of addresses; 0 for none. */
+uint32_t fleet_addresses_sum(const char *addresses);
+/* [any] Copy the name of @type in FLEET_PROBLEMS to @ret, and return that. */
+const char *fleet_problem_name(enum fleet_trouble_type type, char ret[NAME_BYTES_MAX]);
+/* [any] A bit for each problem that @name selects: one, or all for "any". 0: there is no such problem. */
+unsigned fleet_problems_named(const char *name);
 /* [any] */
 void fleet_key_new(char ret[FLEET_KEY_BYTES]);
 struct fleet_reply fleet_failure(uint64_t id, int code, const char *text);

@@ -17,6 +17,19 @@ const char *fleet_site_outdated(const struct fleet_report *r)
 	return "its release is too old for this hub: upgrade it to Kedge " RELEASE_LOWEST;
 }
 
+/* A single node cannot fail over, and a node that is down has an alert of its own. Some witness hosts
+ * report no level. */
+unsigned fleet_report_problems(const struct fleet_report *r, uint32_t level)
+{
+	bool is_whole = r->nodes > 1 && (uint64_t)r->nodes_up + r->nodes_asleep >= r->nodes;
+
+	return (unsigned)(r->backup_alerts > 0) << FLEET_SITE_BACKUPS |
+	       (unsigned)(is_whole && (r->risk[0] || r->is_unverified)) << FLEET_SITE_FAILOVER |
+	       (unsigned)r->has_failed_update << FLEET_SITE_UPDATE |
+	       (unsigned)(r->has_overdue_update || (r->level ? r->level : CLUSTER_LEVEL_LOWEST) < level)
+		       << FLEET_SITE_VERSION;
+}
+
 bool fleet_hub_needs_probe(struct fleet_hub_release *hub)
 {
 	hub->probes += !hub->is_supported;

@@ -113,6 +113,15 @@ static void put_labels(const void *row, struct result_out *out)
 	pack_end(p);
 }
 
+static void put_problems(const void *row, struct result_out *out)
+{
+	char name[NAME_BYTES_MAX];
+
+	for (unsigned type = 0; type < FLEET_TROUBLE_TYPES; type++)
+		if (((const struct fleet_site_row *)row)->problems >> type & 1)
+			result_put_text(out, fleet_problem_name(type, name));
+}
+
 #define S struct fleet_site_row
 static const struct result_key fleet_site_keys[] = {
 	{"name", RESULT_STRING, FROM(name)},
@@ -122,6 +131,7 @@ static const struct result_key fleet_site_keys[] = {
 	{"labels", RESULT_MAP, .put = put_labels},
 	{"report", RESULT_OBJECT, FROM(report), KNOWN(seen), .of = &report_result},
 	{"rollouts", RESULT_OBJECT | AS_LIST, EACH(rollouts, n_rollouts), .of = &outcome_result},
+	{"problems", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_problems, .values = FLEET_PROBLEMS},
 	{0},
 };
 #undef S
@@ -141,6 +151,7 @@ static const struct result_key rollout_keys[] = {
 	{"awaits_approval", RESULT_BOOLEAN, VIA(status, awaits_approval)},
 	{"blocked", RESULT_BOOLEAN, VIA(status, is_blocked)},
 	{"reason", RESULT_STRING | OR_NULL, FROM(reason), COLUMN(5, "REASON")},
+	{"next_run", RESULT_TIME | OR_ABSENT, FROM(next_run), .help = "of the schedule in its documents"},
 	{0},
 };
 #undef S
@@ -177,9 +188,52 @@ static const struct result_key fleet_saved_keys[] = {
 	{"version", RESULT_UINT64, FROM(version), WHEN(state), INTERNAL},
 	{"revision", RESULT_INTEGER, FROM(revision), WHEN(state), .help = "of the spec that it describes"},
 	{"proven", RESULT_UINT64, FROM(proven), INTERNAL},
-	{"inherited", RESULT_UINT64 | OR_ABSENT, FROM(inherited), INTERNAL},
+	{"id", RESULT_UINT64 | OR_ABSENT, FROM(id), INTERNAL},
+	{"epoch", RESULT_UINT64 | OR_ABSENT, FROM(epoch), INTERNAL},
+	{"runs", RESULT_INTEGER | OR_ABSENT, VIA(status, runs.count), INTERNAL},
+	{"proven_runs", RESULT_INTEGER | OR_ABSENT, VIA(status, runs.proven), INTERNAL},
+	{"schedule", RESULT_UINT64 | OR_ABSENT, VIA(status, runs.schedule), INTERNAL},
+	{"due", RESULT_UINT64 | OR_ABSENT, VIA(status, runs.due), INTERNAL},
+	{"run_ring", RESULT_INTEGER | OR_ABSENT, VIA(status, runs.ring), INTERNAL},
+	{"run_version", RESULT_STRING | OR_ABSENT, VIA(status, runs.version),
+	 .help = "the release that the first ring has passed with, and the others install"},
+	{"proven_version", RESULT_STRING | OR_ABSENT, VIA(status, runs.proven_version), INTERNAL},
 	{"digests", RESULT_UINT64 | AS_LIST, EACH_BEHIND(digests, n_digests), WHEN(state), INTERNAL},
 	{0},
 };
 #undef S
 const struct result fleet_saved_result = {"FleetRolloutStatus", fleet_saved_keys};
+
+void fleet_read_lasting(const struct msgpack_object *status, struct rollout_status *ret)
+{
+	(void)unpack_u64(unpack_key(status, "id"), &ret->id);
+	(void)unpack_u64(unpack_key(status, "epoch"), &ret->epoch);
+	(void)unpack_u64(unpack_key(status, "proven"), &ret->proven);
+	(void)unpack_u64(unpack_key(status, "proven_revision"), &ret->proven_revision);
+	(void)unpack_u64(unpack_key(status, "runs"), &ret->runs.count);
+	(void)unpack_u64(unpack_key(status, "proven_runs"), &ret->runs.proven);
+	(void)unpack_u64(unpack_key(status, "schedule"), &ret->runs.schedule);
+	(void)unpack_u64(unpack_key(status, "due"), &ret->runs.due);
+	(void)unpack_str(unpack_key(status, "proven_version"), ret->runs.proven_version,
+			 sizeof ret->runs.proven_version);
+}
+
+/* The epoch exceeds the revision in the backup by FLEET_EPOCH_GAP, so any revision in between was lost with the hub.
+ * A run that was due meanwhile is left out. */
+void fleet_restore_status(const struct msgpack_object *old, struct buf *ret)
+{
+	char state[NAME_BYTES_MAX] = "running";
+	struct rollout_status s = {0};
+
+	fleet_read_lasting(old, &s);
+	(void)unpack_str(unpack_key(old, unpack_key(old, "rebuilt") ? "rebuilt" : "state"), state, sizeof state);
+	if (unpack_u64(unpack_key(old, "revision"), &s.revision))
+		s.epoch += s.revision + FLEET_EPOCH_GAP;
+	if (!s.id)
+		s.proven_revision = 0;
+	s.runs.schedule = s.runs.due = 0;
+	result_encode(&fleet_saved_result,
+		      &(struct fleet_saved_row){
+			      .status = &s, .rebuilt = state, .proven = s.proven, .id = s.id, .epoch = s.epoch},
+		      ret);
+}

@@ -20,6 +20,7 @@ struct fleet_site_row {
 	uint32_t ring, n_labels;
 	const struct named_text *labels;
 	usec_t seen;
+	unsigned problems; /* a bit for each enum fleet_trouble_type */
 	struct fleet_report_row report;
 	struct fleet_outcome_row {
 		const char *name, *state, *reason, *previous, *drift;
@@ -35,23 +36,28 @@ struct fleet_page {
 		const char *state, *reason;
 		uint64_t revision;
 		uint32_t ring, sites, passed, failed;
-		usec_t next_window;
+		usec_t next_window, next_run;
 	} rollouts[FLEET_ROLLOUTS_MAX];
 	size_t n_rollouts;
 };
 
-/* The stored status of a rollout. After a rebuild, it has only @rebuilt and @proven. */
+/* The stored status of a rollout. After a rebuild, it has only @rebuilt and what fleet_read_lasting() reads. */
 struct fleet_saved_row {
 	const struct rollout_status *status;
 	const char *rebuilt, *state, *reason, *site;
 	bool has_reason;
-	uint64_t ring, version, revision, proven, inherited;
+	uint64_t ring, version, revision, proven, id, epoch;
 	const uint64_t *digests;
 	size_t n_digests;
 };
 
 /* Their rows are struct fleet_page, whose sites are streamed, struct fleet_site_row and struct fleet_saved_row. */
 extern const struct result fleet_page_result, fleet_site_result, fleet_saved_result;
+
+/* Read what the stored @status of a rollout keeps across new documents, and across a rebuild of the hub. */
+void fleet_read_lasting(const struct msgpack_object *status, struct rollout_status *ret);
+/* Append the status that a rollout with the status @old gets in a rebuilt hub. */
+void fleet_restore_status(const struct msgpack_object *old, struct buf *ret);
 
 static inline bool fleet_month_is_known(const struct fleet_month *m)
 {

@@ -14,6 +14,9 @@ bool fleet_sanitize(struct message_bin result, struct buf *ret);
 /* Why the hub cannot manage the site that has sent @r, to follow "site NAME: ". NULL: it can. */
 const char *fleet_site_outdated(const struct fleet_report *r);
 
+/* A bit for each of FLEET_SITE_BACKUPS, _FAILOVER, _UPDATE and _VERSION that @r shows to a hub of this @level. */
+unsigned fleet_report_problems(const struct fleet_report *r, uint32_t level);
+
 /* What a site knows of its hub on one connection. A hub does not state its release, so the site sends a probe: a
  * fleet_read with FLEET_PROBE_ID, which hubs before release 0.12 ignore. */
 struct fleet_hub_release {
@@ -27,6 +30,10 @@ bool fleet_hub_needs_probe(struct fleet_hub_release *hub);
 const char *fleet_hub_outdated(const struct fleet_hub_release *hub);
 /* True: @offer has no revision, so the hub is too old to withdraw it. The site sends @ret, and applies nothing. */
 bool fleet_decline_offer(const struct fleet_offer *offer, struct fleet_result *ret);
+
+/* Returns the addresses that a site keeps besides those of its @link: from the hub's @message, or else those that it
+ * was @told before. It follows the hub's nodes only if it knows one of them, because they may be behind NAT. */
+const char *fleet_choose_addresses(const struct fleet_addresses *message, const char *link, const char *told);
 
 /* The enrolled sites of one ring that a rollout selects. */
 struct fleet_ring {

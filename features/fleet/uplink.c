@@ -60,15 +60,13 @@ static void try_node(struct uplink *u, const struct route *to)
 	(void)shake_hands(u, to, false);
 }
 
-/* Returns the problem, which is in @e, or "". */
-static const char *dial(struct uplink *u, struct err *e)
+/* Try each address of the @list. Returns whether a hub has rejected the site. */
+static bool dial_list(struct uplink *u, const char *list, struct err *e)
 {
 	struct fleet_address addresses[FLEET_ADDRESSES_MAX], proxy[FLEET_ADDRESSES_MAX];
 	bool has_proxy = fleet_addresses_parse(u->link.proxy, proxy) > 0, was_rejected = false;
-	size_t n = fleet_addresses_parse(u->link.addresses, addresses);
+	size_t n = fleet_addresses_parse(list, addresses);
 
-	(void)err_set(e, -ENOTCONN, "no leader of the hub is reachable: check the addresses, DNS and the %s",
-		      has_proxy ? "proxy" : "firewall");
 	for (size_t i = 0; i < n && !u->hub.is_open; i++) {
 		const struct fleet_address *peer = has_proxy ? proxy : &addresses[i];
 		struct addrinfo *found;
@@ -82,11 +80,47 @@ static const char *dial(struct uplink *u, struct err *e)
 		}
 		freeaddrinfo(found);
 	}
+	return was_rejected;
+}
+
+/* Returns the problem, which is in @e, or "". The addresses that last worked are kept, so wrong ones from the hub do
+ * not cut the site off. */
+static const char *dial(struct uplink *u, struct err *e)
+{
+	struct fleet_credential *c = &u->credential;
+	bool was_rejected;
+
+	(void)err_set(e, -ENOTCONN, "no leader of the hub is reachable: check the addresses, DNS and the %s",
+		      u->link.proxy[0] ? "proxy" : "firewall");
+	was_rejected = dial_list(u, c->worked[0] ? c->worked : u->link.addresses, e);
+	if (!u->hub.is_open && strcmp(c->told, c->worked) != 0) {
+		was_rejected |= dial_list(u, c->told, e);
+		if (u->hub.is_open) {
+			memcpy(c->worked, c->told, sizeof c->worked);
+			uplink_save(u);
+		}
+	}
+	if (c->worked[0])
+		was_rejected |= dial_list(u, u->link.addresses, e);
 	if (was_rejected)
 		(void)err_set(e, -EACCES,
 			      "the hub rejects this site: it was removed, or its token is used or expired (kedge fleet "
 			      "token)");
 	return u->hub.is_open ? "" : e->text;
+}
+
+/* Store the addresses that the hub has sent. */
+static void learn_addresses(struct uplink *u)
+{
+	const char *chosen = fleet_choose_addresses(&u->addresses, u->link.addresses, u->credential.told);
+
+	u->has_addresses = false;
+	if (strcmp(chosen, u->credential.told) == 0)
+		return;
+	log_info("the hub is also at %s", chosen);
+	text_fit(u->credential.told, sizeof u->credential.told, chosen);
+	u->credential.link_addresses = fleet_addresses_sum(u->link.addresses);
+	uplink_save(u);
 }
 
 static void reconnect(struct uplink *u)
@@ -118,7 +152,7 @@ static usec_t look(struct uplink *u)
 	const struct msgpack_object *status = uplink_read(u, "status", NULL, &answer);
 	bool is_stale = true, is_busy = true;
 
-	if (unpack_bool(unpack_key(status, "stale"), &is_stale) && !is_stale) {
+	if (unpack_bool(unpack_key(status, "stale"), &is_stale) && !is_stale && uplink_find_rebuild(u)) {
 		is_busy = uplink_step_rollouts(u, status);
 		uplink_report(u, status);
 	}
@@ -128,6 +162,9 @@ static usec_t look(struct uplink *u)
 
 void uplink_prepare(struct uplink *u)
 {
+	if (u->credential.link_addresses != fleet_addresses_sum(u->link.addresses) ||
+	    strcmp(u->credential.token, u->link.token) != 0) /* the site's admin has decided since */
+		u->credential.told[0] = u->credential.worked[0] = '\0';
 	if (strcmp(u->credential.token, u->link.token) == 0)
 		return;
 	u->credential.is_enrolled = false;
@@ -138,13 +175,15 @@ void uplink_prepare(struct uplink *u)
 
 bool uplink_keep_connected(struct uplink *u)
 {
-	bool is_due = !u->hub.is_open && clock_boottime() >= u->next_dial;
+	bool is_due = !u->hub.is_open && clock_boottime() >= u->next_dial, has_news = u->has_addresses;
 
 	if (!u->hub.is_open) { /* the rollout may have been stopped since */
 		buf_free(&u->offers);
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 			u->held[i].allowed = 0;
 	}
+	if (has_news)
+		learn_addresses(u);
 	if (is_due) {
 		reconnect(u);
 		u->dial_backoff =
@@ -153,7 +192,7 @@ bool uplink_keep_connected(struct uplink *u)
 	}
 	if (is_due || u->hub.is_open) /* at random, because all sites lose their hub together */
 		u->next_dial = clock_boottime() + u->dial_backoff / 4 + random_u64() % u->dial_backoff;
-	return is_due;
+	return is_due || has_news;
 }
 
 void uplink_run(void)

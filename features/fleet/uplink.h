@@ -23,9 +23,10 @@ struct uplink {
 	struct soak {
 		usec_t applied; /* or when it last waited for a permit */
 		usec_t began, permit_ends;
+		usec_t window_ends;                    /* of the last permit of either sort */
 		usec_t retry_at, backoff;              /* while the offer waits for a job */
 		usec_t outdated_since;                 /* since when only restarts are missing; 0: that is not so */
-		bool is_updating;                      /* a host update of the rollout is not complete */
+		bool is_updating;                      /* a host update or a patch run of the rollout is not complete */
 		bool awaits_turn;                      /* a VM waits as its start order asks */
 		char doubt[REASON_BYTES_MAX];          /* an alert that must clear */
 		char restarted[FLEET_ALERT_SET_BYTES]; /* a checksum and a space for each VM */
@@ -55,6 +56,9 @@ struct uplink {
 	uint64_t connections;
 	usec_t next_dial, dial_backoff;
 	struct uplink_answer *awaited;
+	struct fleet_addresses addresses; /* from the hub, if @has_addresses; they are not stored yet */
+	bool has_addresses;
+	enum rebuild_state { REBUILD_NONE, REBUILD_ACTIVE, REBUILD_FAILED, REBUILD_DONE } rebuild; /* the last one */
 };
 
 /* An offer with its context opened. */
@@ -65,7 +69,7 @@ struct task {
 	bool is_correction; /* of drift */
 };
 
-/* uplink.c. Connect if that is due. True: it has tried. */
+/* uplink.c. Connect if that is due, and store new addresses. True: it has done either, so a report is due. */
 bool uplink_keep_connected(struct uplink *u);
 /* Begin a new enrolment if the token has changed. */
 void uplink_prepare(struct uplink *u);
@@ -93,6 +97,10 @@ int uplink_open_tunnel(struct uplink *u, int fd, const struct fleet_address *hub
 const struct msgpack_object *uplink_read(struct uplink *u, const char *method, const char *kind,
 					 struct uplink_answer *ret);
 void uplink_report(struct uplink *u, const struct msgpack_object *status);
+/* Update u->rebuild. False: the jobs cannot be read. */
+bool uplink_find_rebuild(struct uplink *u);
+/* Copy the lowest or the highest release that a node runs to @ret, without its build, or "". */
+void uplink_find_release(struct uplink *u, bool wants_highest, char ret[FLEET_VERSION_BYTES]);
 
 /* uplink_availability.c: before each report. */
 void uplink_update_months(struct uplink *u);
@@ -101,6 +109,13 @@ void uplink_update_months(struct uplink *u);
 bool uplink_note_objects(struct fleet_record *r, const struct msgpack_object *changes);
 /* Set the text of @ret unless all of them are ready, and restart a VM if that is due. False: one has failed. */
 bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret);
+
+/* uplink_documents.c: pack `documents` and `files` as the site applies them into the open map @p. Returns 1, 0 if no
+ * document is left, or an error. */
+int uplink_pack_documents(struct uplink *u, const struct task *t, bool omits_host_updates, struct pack *p,
+			  struct err *e);
+/* Is the text under @key of @map this @value? */
+bool uplink_says(const struct msgpack_object *map, const char *key, const char *value);
 
 /* uplink_apply.c. PROTO_E_NOT_YET: it waits for a download, a permit or a VM to stop. */
 int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e);

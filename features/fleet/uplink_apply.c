@@ -2,6 +2,7 @@
  * The requests with which a site applies an offer: downloads first, then what needs a permit, then the documents. */
 #include "features/fleet/uplink.h"
 #include "features/fleet/files/rollout.h"
+#include "features/patching/kinds/patch_plan.h"
 #include "features/updates/kinds/host_update.h"
 #include "proto/effects.h"
 
@@ -12,47 +13,10 @@
 
 enum submission { SUBMIT_COMPARE, SUBMIT_PREPARE, SUBMIT_APPLY };
 
-static bool says(const struct msgpack_object *map, const char *key, const char *value)
-{
-	char text[ANSWER_BYTES_MAX];
-
-	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, value) == 0;
-}
-
 /* ---- the documents ---- */
 
-/* An earlier host update cannot undo a later one, and would install it again. False: no document is left. */
-static bool omit_host_updates(struct pack *p)
-{
-	const struct msgpack_object *all, *doc;
-	struct buf rendered;
-	struct unpack u;
-	bool has_any = false;
-
-	pack_end(p);
-	rendered = *p->out;
-	*p->out = (struct buf){0};
-	*p = (struct pack){.out = p->out};
-	all = fleet_open(&u, fleet_view(&rendered));
-	pack_map(p);
-	pack_key(p, "documents");
-	pack_array(p);
-	for (size_t i = 0; (doc = unpack_at(unpack_key(all, "documents"), i)); i++)
-		if (!says(doc, "kind", HOST_UPDATE_KIND)) {
-			pack_copy(p, doc);
-			has_any = true;
-		}
-	pack_end(p);
-	if (has_any) {
-		pack_key(p, "files");
-		pack_copy(p, unpack_key(all, "files"));
-	}
-	unpack_free(&u);
-	buf_free(&rendered);
-	return has_any;
-}
-
-/* Earlier system disks go only when a proven one is set aside, so a revert always finds its disk. */
+/* An earlier host update cannot undo a later one, and would install it again. Earlier system disks go only when a
+ * proven one is set aside, so a revert always finds its disk. */
 static const struct msgpack_object *submit(struct uplink *u, const struct task *t, enum submission how,
 					   struct uplink_answer *ret)
 {
@@ -63,9 +27,7 @@ static const struct msgpack_object *submit(struct uplink *u, const struct task *
 
 	*ret = (struct uplink_answer){0};
 	pack_map(&p);
-	if (fleet_render(t->offer.documents, unpack_key(t->context, "values"), &p, &ret->error) < 0)
-		ret->error.code = PROTO_E_INVALID;
-	if (ret->error.code || (omits && !omit_host_updates(&p))) {
+	if (uplink_pack_documents(u, t, omits, &p, &ret->error) <= 0) {
 		buf_free(&params);
 		return NULL;
 	}
@@ -94,9 +56,9 @@ bool uplink_find_drift(struct uplink *u, struct fleet_record *r, const struct ta
 
 		(void)unpack_str(unpack_key(change, "kind"), kind, sizeof kind);
 		(void)unpack_str(unpack_key(change, "name"), name, sizeof name);
-		if (!says(change, "action", "none"))
+		if (!uplink_says(change, "action", "none"))
 			buf_printf(&text, "%s%s %s %s", text.len ? ", " : "", kind, name,
-				   says(change, "action", "create") ? "is missing" : "was changed");
+				   uplink_says(change, "action", "create") ? "is missing" : "was changed");
 	}
 	buf_append(&text, "", 1);
 	text_fit(ret, REASON_BYTES_MAX, (char *)text.data);
@@ -138,44 +100,72 @@ static bool replaces_disk(const struct msgpack_object *result)
 	const struct msgpack_object *effect;
 
 	for (size_t i = 0; (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
-		if (says(effect, "text", EFFECT_TEXT_NEW_DISK))
+		if (uplink_says(effect, "text", EFFECT_TEXT_NEW_DISK))
 			return true;
 	return false;
 }
 
-/* A host update, a container's new image, a stack's changes and a new system disk take effect with the apply, so the
- * whole offer needs a permit. */
-static void find_disruption(const struct task *t, const struct msgpack_object *plan, struct err *ret)
+static bool changes_field(const struct msgpack_object *change, const char *name)
 {
-	bool has_window = unpack_key(t->context, "has_window") != NULL;
+	const struct msgpack_object *field;
+
+	for (size_t i = 0; (field = unpack_at(unpack_key(change, "fields"), i)); i++)
+		if (uplink_says(field, "field", name))
+			return true;
+	return false;
+}
+
+static bool starts_update(const struct msgpack_object *change)
+{
+	if (uplink_says(change, "kind", PATCH_PLAN_KIND))
+		return changes_field(change, "attempt");
+	return uplink_says(change, "kind", HOST_UPDATE_KIND) &&
+	       (uplink_says(change, "action", "create") || changes_field(change, "attempt") ||
+		changes_field(change, "version") || changes_field(change, "node"));
+}
+
+/* An update, a container's new image, a stack's changes and a new system disk take effect with the apply, so the whole
+ * offer needs a permit. Returns whether that requires `restart`, and not only an open window. */
+static bool find_disruption(const struct task *t, const struct msgpack_object *plan, struct err *ret)
+{
+	bool has_window = unpack_key(t->context, "has_window") != NULL, needs_restart = false;
 	const struct msgpack_object *at;
 
 	for (size_t i = 0; has_window && (at = unpack_at(unpack_key(plan, "changes"), i)); i++)
-		if (says(at, "kind", HOST_UPDATE_KIND))
-			(void)err_set(ret, PROTO_E_NOT_YET, "the hosts have to be updated");
+		if (starts_update(at))
+			(void)err_set(ret, PROTO_E_NOT_YET, "the %s have to be updated",
+				      uplink_says(at, "kind", HOST_UPDATE_KIND) ? "hosts" : "guests");
 	for (size_t i = 0; (at = unpack_at(unpack_key(plan, "effects"), i)); i++) {
+		bool has_new_disk = uplink_says(at, "text", EFFECT_TEXT_NEW_DISK);
+		bool is_in_order = uplink_says(at, "text", EFFECT_TEXT_IN_ORDER);
 		char vm[NAME_BYTES_MAX] = "";
 
 		(void)unpack_str(unpack_key(at, "name"), vm, sizeof vm);
-		if (says(at, "text", EFFECT_TEXT_NEW_DISK) || (has_window && says(at, "text", EFFECT_TEXT_NEW_IMAGE)))
+		if (has_new_disk || (has_window && uplink_says(at, "text", EFFECT_TEXT_NEW_IMAGE)))
 			(void)err_set(ret, PROTO_E_NOT_YET, "vm %s: its new image needs a restart", vm);
-		else if (says(at, "text", EFFECT_TEXT_IN_ORDER))
+		else if (is_in_order)
 			(void)err_set(ret, PROTO_E_NOT_YET, "vm %s: its changes need a restart", vm);
+		needs_restart |= has_new_disk || is_in_order;
 	}
+	return needs_restart;
 }
 
 static int prepare(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e)
 {
 	struct uplink_answer answer;
+	const struct soak *soak = &u->soaks[r - u->records];
 	struct err disruption = {0};
+	bool needs_restart = false;
 	const struct msgpack_object *plan = submit(u, t, SUBMIT_PREPARE, &answer);
 
 	*e = answer.error;
 	if (r->stopped[0] && replaces_disk(plan))
 		(void)err_set(e, PROTO_E_CONFLICT, "a system disk was not replaced (kedge job ls at the site)");
 	else if (!r->stopped[0])
-		find_disruption(t, plan, &disruption);
-	r->result.wants_permit = disruption.code && clock_boottime() >= u->soaks[r - u->records].permit_ends;
+		needs_restart = find_disruption(t, plan, &disruption);
+	r->result.wants_permit =
+		disruption.code && clock_boottime() >= (needs_restart ? soak->permit_ends : soak->window_ends);
+	r->result.wants_window = r->result.wants_permit && !needs_restart;
 	if (r->result.wants_permit)
 		*e = disruption;
 	uplink_answer_free(&answer);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The health of a rollout's objects at a site, and the restarts that put their definitions into effect. */
 #include "features/fleet/uplink.h"
+#include "features/patching/kinds/patch_plan.h"
 #include "features/updates/kinds/host_update.h"
 
 #include <stdio.h>
@@ -103,7 +104,8 @@ static struct verdict find_worst(struct uplink *u, const char *list, struct soak
 	for (size_t i = 0; i < unpack_count(objects); i++) {
 		v = judge(unpack_at(objects, i), soak->restarted);
 		soak->awaits_turn |= unpack_key(unpack_key(unpack_at(objects, i), "health"), "awaits_turn") != nullptr;
-		soak->is_updating |= v.rank != RANK_READY && strcmp(v.kind, HOST_UPDATE_KIND) == 0;
+		soak->is_updating |= (v.rank != RANK_READY && strcmp(v.kind, HOST_UPDATE_KIND) == 0) ||
+				     (v.rank == RANK_BUSY && strcmp(v.kind, PATCH_PLAN_KIND) == 0);
 		if (v.rank > worst.rank)
 			worst = v;
 	}

@@ -122,6 +122,17 @@ static void check_release(struct uplink *u, struct message_bin frame)
 	text_fit(u->summary.problem, sizeof u->summary.problem, outdated ? outdated : "");
 }
 
+static void take_permit(struct uplink *u, const struct fleet_permit *permit)
+{
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
+		if (u->records[i].result.uid != permit->uid || u->records[i].result.digest != permit->digest)
+			continue;
+		u->soaks[i].window_ends = clock_boottime() + FLEET_PERMIT_TIME;
+		if (!permit->is_window_only)
+			u->soaks[i].permit_ends = u->soaks[i].window_ends;
+	}
+}
+
 /* Terms keep their place among the offers. */
 static void take_order(struct uplink *u, struct message_bin frame)
 {
@@ -140,13 +151,12 @@ static void take_order(struct uplink *u, struct message_bin frame)
 		message_encode(&fleet_offer_type, &(struct fleet_offer){.uid = terms.uid, .digest = terms.digest},
 			       &u->offers);
 	if (fleet_decode(&fleet_permit_type, frame, &permit))
-		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
-			if (u->records[i].result.uid == permit.uid && u->records[i].result.digest == permit.digest)
-				u->soaks[i].permit_ends = clock_boottime() + FLEET_PERMIT_TIME;
+		take_permit(u, &permit);
 }
 
 static bool take_frame(struct uplink *u, struct message_bin frame)
 {
+	struct fleet_addresses addresses;
 	struct fleet_witness witness;
 	struct fleet_reply refusal;
 	struct fleet_call call;
@@ -160,10 +170,14 @@ static bool take_frame(struct uplink *u, struct message_bin frame)
 		web_pipe_put(&u->hub.pipe, &fleet_reply_type, &refusal);
 		return channel_flush(&u->hub);
 	}
-	if (fleet_decode(&fleet_witness_type, frame, &witness))
+	if (fleet_decode(&fleet_witness_type, frame, &witness)) {
 		message_encode(&fleet_witness_type, &witness, &u->witnesses);
-	else if (!u->dir)
+	} else if (fleet_decode(&fleet_addresses_type, frame, &addresses)) {
+		u->addresses = addresses;
+		u->has_addresses = true;
+	} else if (!u->dir) {
 		take_order(u, frame);
+	}
 	return u->offers.len + u->witnesses.len <= CHANNEL_QUEUE_BYTES_MAX;
 }
 

@@ -2,6 +2,7 @@
  * Summarizes a site for its hub, with the rights of a viewer. Only a changed report is sent. */
 #include "features/fleet/uplink.h"
 #include "features/backup/kinds/backup_policy.h"
+#include "features/backup/spec.h"
 #include "features/scans/protocol.h"
 #include "base/shorten.h"
 
@@ -20,13 +21,6 @@ const struct msgpack_object *uplink_read(struct uplink *u, const char *method, c
 	return uplink_call(u, "report", NET_ROLE_VIEWER, method, &p, ret);
 }
 
-static bool is(const struct msgpack_object *map, const char *key, const char *value)
-{
-	char text[NAME_BYTES_MAX];
-
-	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, value) == 0;
-}
-
 static uint32_t number(const struct msgpack_object *map, const char *key)
 {
 	uint64_t value = 0;
@@ -42,21 +36,31 @@ static void add_nodes(const struct msgpack_object *nodes, struct fleet_report *r
 		size_t first = 0, n = strlen(r->versions);
 		char version[NAME_BYTES_MAX] = "";
 
-		r->nodes_up += is(unpack_at(nodes, i), "state", "up");
-		r->nodes_asleep += is(unpack_at(nodes, i), "state", "asleep");
+		r->nodes_up += uplink_says(unpack_at(nodes, i), "state", "up");
+		r->nodes_asleep += uplink_says(unpack_at(nodes, i), "state", "asleep");
 		(void)unpack_str(unpack_key(unpack_at(nodes, i), "agent_version"), version, sizeof version);
-		while (first < i && !is(unpack_at(nodes, first), "agent_version", version))
+		while (first < i && !uplink_says(unpack_at(nodes, first), "agent_version", version))
 			first++;
 		if (first == i && version[0])
 			(void)snprintf(r->versions + n, sizeof r->versions - n, "%s%s", n ? "," : "", version);
 	}
 }
 
+/* @codes has a space on both sides of each. */
+static bool has_code(const struct msgpack_object *alert, const char *codes)
+{
+	char code[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
+
+	(void)unpack_str(unpack_key(alert, "code"), code, sizeof code);
+	(void)snprintf(word, sizeof word, " %s ", code);
+	return strstr(codes, word) != nullptr;
+}
+
 static void add_alerts(const struct msgpack_object *alerts, struct fleet_report *r)
 {
 	for (size_t i = 0; i < unpack_count(alerts); i++) {
 		const struct msgpack_object *alert = unpack_at(alerts, i);
-		bool is_critical = is(alert, "severity", "critical");
+		bool is_critical = uplink_says(alert, "severity", "critical");
 		char text[PATH_BYTES_MAX];
 
 		if ((i == 0 || (is_critical && r->critical == 0)) &&
@@ -64,11 +68,13 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 			text_shorten(r->alert, sizeof r->alert, text);
 		r->critical += is_critical;
 		r->warnings += !is_critical;
-		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged") ||
-				    is(alert, "code", "backup-at-risk") || is(alert, "code", "backup-target-failing") ||
-				    is(alert, "code", "backup-policy-unmatched") ||
-				    is(alert, "code", "backup-unusual") ||
-				    (r->has_backups && is(alert, "code", "backup-uncovered"));
+		r->backup_alerts +=
+			has_code(alert, " backup-overdue backup-damaged backup-at-risk backup-target-failing"
+					" backup-policy-unmatched backup-unusual ") ||
+			(r->has_backups && has_code(alert, " backup-uncovered "));
+		r->has_failed_update |= has_code(alert, " host-update-failed ");
+		r->has_overdue_update |=
+			has_code(alert, " update-overdue security-updates-overdue vulnerabilities-old-image ");
 	}
 }
 
@@ -82,7 +88,7 @@ static void add_updates(const struct msgpack_object *nodes, struct fleet_report 
 		bool needs_reboot = false;
 
 		if (unpack_str(unpack_key(node, "available"), available, sizeof available))
-			updates += !is(node, "version", available);
+			updates += !uplink_says(node, "version", available);
 		else
 			r->knows_updates = false;
 		r->knows_security &= unpack_u64(unpack_key(node, "security"), &(uint64_t){0});
@@ -101,10 +107,48 @@ static void add_failover(const struct uplink *u, const struct msgpack_object *st
 	(void)unpack_bool(unpack_key(status, "survives_node_failure"), &survives);
 	if (!survives && unpack_str(unpack_key(status, "may_fail"), text, sizeof text))
 		text_shorten(r->risk, sizeof r->risk, text);
-	r->is_unverified = is(status, "failover", "unverified");
+	r->is_unverified = uplink_says(status, "failover", "unverified");
 	r->wants_witness = u->link.witness && r->nodes == 2;
 	for (size_t i = 0; i < r->nodes; i++)
-		r->wants_witness &= !is(unpack_at(unpack_key(status, "nodes"), i), "role", "witness");
+		r->wants_witness &= !uplink_says(unpack_at(unpack_key(status, "nodes"), i), "role", "witness");
+}
+
+bool uplink_find_rebuild(struct uplink *u)
+{
+	struct uplink_answer answer;
+	const struct msgpack_object *jobs = unpack_key(uplink_read(u, "job.list", nullptr, &answer), "jobs"), *job;
+	char created[NAME_BYTES_MAX], latest[NAME_BYTES_MAX] = "";
+
+	u->rebuild = REBUILD_NONE;
+	for (size_t i = 0; (job = unpack_at(jobs, i)); i++) {
+		if (!uplink_says(job, "kind", BACKUP_JOB_REBUILD) ||
+		    !unpack_str(unpack_key(job, "created"), created, sizeof created) || strcmp(created, latest) < 0)
+			continue;
+		memcpy(latest, created, sizeof latest);
+		if (uplink_says(job, "state", "pending") || uplink_says(job, "state", "running"))
+			u->rebuild = REBUILD_ACTIVE;
+		else
+			u->rebuild = uplink_says(job, "state", "succeeded") ? REBUILD_DONE : REBUILD_FAILED;
+	}
+	uplink_answer_free(&answer);
+	return !call_is_transient(answer.error.code);
+}
+
+void uplink_find_release(struct uplink *u, bool wants_highest, char ret[FLEET_VERSION_BYTES])
+{
+	struct uplink_answer answer;
+	const struct msgpack_object *nodes = unpack_key(uplink_read(u, "site.versions", nullptr, &answer), "nodes");
+
+	ret[0] = '\0';
+	for (size_t i = 0; i < unpack_count(nodes); i++) {
+		char version[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(unpack_at(nodes, i), "version"), version, sizeof version);
+		version[strcspn(version, "-")] = '\0';
+		if (version[0] && (!ret[0] || (strverscmp(version, ret) > 0) == wants_highest))
+			text_fit(ret, FLEET_VERSION_BYTES, version);
+	}
+	uplink_answer_free(&answer);
 }
 
 void uplink_report(struct uplink *u, const struct msgpack_object *status)
@@ -119,17 +163,21 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	memcpy(r.role, u->link.role, sizeof r.role);
 	r.delegates_identity = u->link.delegate_identity;
 	r.delegates_secrets = u->link.delegate_secrets;
+	r.has_data = unpack_count(vms) > 0 || u->rebuild == REBUILD_DONE;
+	r.addresses = fleet_addresses_sum(u->credential.told);
 	result = uplink_read(u, "resource.list", backup_policy_kind.name, &answer);
 	r.has_backups = unpack_count(unpack_key(result, "resources")) > 0;
 	uplink_answer_free(&answer);
+	/* After the policies and the VMs, because a rebuild that has just begun may have restored some. */
+	r.is_rebuilding = !uplink_find_rebuild(u) || u->rebuild == REBUILD_ACTIVE || u->rebuild == REBUILD_FAILED;
 	add_nodes(unpack_key(status, "nodes"), &r);
 	add_alerts(unpack_key(status, "alerts"), &r);
 	add_failover(u, status, &r);
 	for (size_t i = 0; i < unpack_count(vms); i++) {
-		r.vms += is(unpack_at(vms, i), "want", "running");
-		r.vms_running += is(unpack_at(vms, i), "state", "running");
-		r.vms_not_up +=
-			is(unpack_at(vms, i), "guest", "booting") || is(unpack_at(vms, i), "guest", "not-responding");
+		r.vms += uplink_says(unpack_at(vms, i), "want", "running");
+		r.vms_running += uplink_says(unpack_at(vms, i), "state", "running");
+		r.vms_not_up += uplink_says(unpack_at(vms, i), "guest", "booting") ||
+				uplink_says(unpack_at(vms, i), "guest", "not-responding");
 	}
 	result = uplink_read(u, "compliance.summary", NULL, &answer);
 	r.policies = number(result, "policies");

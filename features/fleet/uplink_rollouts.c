@@ -5,6 +5,7 @@
 #include "features/fleet/uplink.h"
 #include "base/backoff.h"
 #include "features/fleet/files/rollout.h"
+#include "features/updates/kinds/host_update.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -64,6 +65,8 @@ static void judge(struct uplink *u, struct fleet_record *r, const struct msgpack
 	enum fleet_outcome outcome = uplink_judge_alerts(r, alerts, is_due, text);
 
 	text_fit(soak->doubt, sizeof soak->doubt, text);
+	if (outcome == FLEET_PASSED && is_over && strstr(r->objects, HOST_UPDATE_KIND " "))
+		uplink_find_release(u, false, r->result.version);
 	if (outcome == FLEET_ALERTED || (outcome == FLEET_PASSED && is_over))
 		conclude(u, r, outcome, text);
 }
@@ -232,14 +235,16 @@ static bool is_unapplied(const struct fleet_record *r)
 	       (r->result.outcome == FLEET_REFUSED && !r->is_applied && r->result.cause != FLEET_CAUSE_VALUE);
 }
 
-/* Once system disks are being replaced, the site finishes without the hub. */
+/* Once system disks are being replaced, the site finishes without the hub. During a rebuild, the documents would create
+ * blank VMs in place of those that are yet to be restored. */
 static bool is_due(const struct uplink *u, const struct fleet_record *r)
 {
 	const struct soak *soak = &u->soaks[r - u->records];
 	usec_t now = clock_boottime();
 
-	return r->stopped[0] || (u->hub.is_open && u->held[r - u->records].allowed == r->result.digest &&
-				 (now >= soak->retry_at || (r->result.wants_permit && now < soak->permit_ends)));
+	return r->stopped[0] ||
+	       (u->hub.is_open && u->rebuild != REBUILD_ACTIVE && u->held[r - u->records].allowed == r->result.digest &&
+		(now >= soak->retry_at || (r->result.wants_permit && now < soak->window_ends)));
 }
 
 /* A correction takes the same steps as a new version, but its failure is only the site's own. */

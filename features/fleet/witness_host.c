@@ -67,10 +67,11 @@ static void write_line(const char *dir, const char *name, const char *line)
 
 void witness_host_save(const struct uplink *u)
 {
-	char line[4 * FLEET_KEY_BYTES];
+	const struct fleet_credential *c = &u->credential;
+	char line[2 * PATH_BYTES_MAX];
 
-	(void)snprintf(line, sizeof line, "%s %s %s\n", u->credential.token, u->credential.key,
-		       u->credential.is_enrolled ? "enrolled" : "new");
+	(void)snprintf(line, sizeof line, "%s %s %s %u %s %s\n", c->token, c->key, c->is_enrolled ? "enrolled" : "new",
+		       c->link_addresses, c->told, c->worked);
 	write_line(u->dir, "key", line);
 }
 
@@ -94,7 +95,7 @@ static void load_instances(struct host *h)
 static void load(struct host *h)
 {
 	struct uplink *u = &h->uplink;
-	char line[PATH_BYTES_MAX], word[16] = "";
+	char line[2 * PATH_BYTES_MAX], word[16] = "", sum[16] = "";
 	struct err e = {0};
 
 	if (!read_line(u->dir, FLEET_HOST_TOKEN_FILE, line, sizeof line) || !fleet_token_parse(line, &u->link) ||
@@ -104,7 +105,9 @@ static void load(struct host *h)
 	    helper_path("kedged", h->kedged, &e) < 0)
 		give_up(&e);
 	if (read_line(u->dir, "key", line, sizeof line))
-		(void)sscanf(line, "%64s %64s %15s", u->credential.token, u->credential.key, word);
+		(void)sscanf(line, "%64s %64s %15s %15s %639s %639s", u->credential.token, u->credential.key, word, sum,
+			     u->credential.told, u->credential.worked);
+	u->credential.link_addresses = (uint32_t)strtoul(sum, nullptr, 10);
 	u->credential.is_enrolled = strcmp(word, "enrolled") == 0;
 	load_instances(h);
 }
@@ -223,7 +226,7 @@ static bool supervise(const struct host *h, struct instance *in, usec_t now)
 
 static void supervise_all(struct host *h, struct fleet_report *ret)
 {
-	*ret = (struct fleet_report){.role = "none", .is_witness_host = true};
+	*ret = (struct fleet_report){.role = "none", .level = CLUSTER_LEVEL, .is_witness_host = true};
 	text_fit(ret->versions, sizeof ret->versions, version_own());
 	for (struct instance *in = h->instances; in < h->instances + h->n; in++) {
 		bool is_member = supervise(h, in, clock_boottime());
@@ -246,9 +249,12 @@ void witness_host_run(const char *dir)
 	h.uplink.kedged.fd = -1;
 	load(&h);
 	for (uplink_prepare(&h.uplink);; uplink_pump(&h.uplink)) {
+		bool is_due;
+
 		supervise_all(&h, &report);
-		if (uplink_keep_connected(&h.uplink) || report.witnesses != sent.witnesses ||
-		    report.critical != sent.critical)
+		is_due = uplink_keep_connected(&h.uplink);
+		report.addresses = fleet_addresses_sum(h.uplink.credential.told);
+		if (is_due || report.witnesses != sent.witnesses || report.critical != sent.critical)
 			uplink_send(&h.uplink, &fleet_report_type, &report);
 		sent = report;
 		while (uplink_next_witness(&h.uplink, &request))

@@ -60,13 +60,17 @@ void method_site_rebuild_plan(struct api *api, struct request *r)
 		backups_plan_rebuild(backup_state(api)->backups, r, &query);
 }
 
-/* Fills in the spec of a rebuild job. Only a permanent admin of the whole cluster may start one. */
+/* Fills in the spec of a rebuild job. Only a permanent admin of the whole cluster may start one, or a hub that can
+ * make anyone an admin anyway. */
 static int plan_job(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
-	if (!authorize_is_permanent(api->caller) || api->caller->project[0])
+	bool is_delegated = api->caller->delegation.is_hub && api->caller->delegation.identity;
+
+	if (!(authorize_is_permanent(api->caller) || is_delegated) || api->caller->project[0])
 		return err_set(
 			e, PROTO_E_DENIED,
-			"a rebuild can create lasting access; it requires a permanent admin of the whole cluster");
+			"a rebuild can create lasting access; it requires a permanent admin of the whole cluster%s",
+			api->caller->delegation.is_hub ? ", or delegate-identity in the site's fleet link" : "");
 	if (backup_read_point(api, params, ret, e) < 0 ||
 	    backup_read_name(params, "stack", ret->stack, sizeof ret->stack, e) < 0)
 		return e->code;

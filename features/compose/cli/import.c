@@ -335,6 +335,7 @@ static int import_stack(const struct args *args, struct err *e)
 			    .profiles = option_value(args, "--profile"),
 			    .encrypts = args->encrypt,
 			    .decrypts = args->decrypt,
+			    .is_for_rollout = option_value(args, "--rollout") != nullptr,
 			    .unmounts = option_flag(args, "--unmount")};
 	char directory[PATH_MAX];
 	int rc = load_stack(&c, args, directory, e);

@@ -7,6 +7,7 @@
 #include "base/derive.h"
 #include "features/azure/azure.h"
 #include "features/compose/internal.h"
+#include "features/fleet/files/rollout.h"
 #include "features/fleet/kinds/fleet.h"
 #include "proto/resource/write.h"
 
@@ -45,14 +46,32 @@ const char *stack_rollout_address(const struct args *args)
 
 /* ---- passwords ---- */
 
-/* Returns the first placeholder in @text that a site fills, or the end. */
+/* Returns the length of the placeholder at @text that a site can fill, with the dollar signs that may escape it, or 0.
+ */
+static size_t placeholder_length(const char *text)
+{
+	static const char *const prefixes[] = {"{values.", "{site.secrets."};
+	const size_t dollars = fleet_count_dollars(text);
+	const char *name = text + dollars;
+
+	if (dollars > 0 && strncmp(name, "{site.name}", strlen("{site.name}")) == 0)
+		return dollars + strlen("{site.name}");
+	for (size_t i = 0; dollars > 0 && i < ARRAY_LEN(prefixes); i++) {
+		size_t n = strlen(prefixes[i]);
+
+		if (strncmp(name, prefixes[i], n) != 0)
+			continue;
+		n += strspn(name + n, LETTERS DIGITS "._-");
+		return name[n] == '}' ? dollars + n + 1 : 0;
+	}
+	return 0;
+}
+
+/* Returns the first such placeholder in @text, or the end. */
 static const char *find_placeholder(const char *text)
 {
-	for (; *(text = strchrnul(text, '$')); text++)
-		if ((strncmp(text, "${values.", strlen("${values.")) == 0 ||
-		     strncmp(text, "${site.", strlen("${site.")) == 0) &&
-		    strchr(text, '}'))
-			break;
+	while (*(text = strchrnul(text, '$')) && placeholder_length(text) == 0)
+		text += strspn(text, "$");
 	return text;
 }
 
@@ -105,30 +124,60 @@ static const char *password_at(const struct compose *c, const char *text)
 	return longest;
 }
 
-/* Appends the text of a mounted file, with a placeholder for each of the stack's passwords, or for a private key. */
-static void hide_passwords(struct wrapping *w, const char *file, const char *text, struct buf *ret)
+/* Appends the @placeholder of a password. The dollar signs before it are doubled, so that they do not escape it. */
+static void add_placeholder(const char *placeholder, struct buf *ret)
 {
-	const char *placeholder = find_placeholder(text);
+	size_t dollars = 0;
+
+	while (dollars < ret->len && ret->data[ret->len - 1 - dollars] == '$')
+		dollars++;
+	while (dollars-- > 0)
+		buf_append(ret, "$", 1);
+	buf_printf(ret, "%s", placeholder);
+}
+
+/* Appends the text of a mounted file, with a placeholder for each of the stack's passwords, or for a private key. What
+ * only resembles a placeholder is escaped, and with @is_literal so is every placeholder. Returns whether a site has to
+ * expand the result. */
+static bool hide_passwords(struct wrapping *w, const char *file, const char *text, bool is_literal, struct buf *ret)
+{
+	bool expands = false;
 
 	if (strstr(text, "PRIVATE KEY-----") && strlen(text) <= FIELD_LINES_BYTES_MAX) {
-		buf_printf(ret, "%s", hide_all_but_placeholders(w, compose_name(w->c, NAME_BYTES_MAX, file), text));
-		return;
+		const char *name = compose_name(w->c, NAME_BYTES_MAX, file);
+
+		buf_printf(ret, "%s", is_literal ? hide(w, name, text) : hide_all_but_placeholders(w, name, text));
+		return true;
 	}
 	for (size_t n; *text; text += n) {
-		const char *password = text == placeholder ? nullptr : password_at(w->c, text);
+		const size_t dollars = fleet_count_dollars(text), kept = is_literal ? 0 : placeholder_length(text);
+		const char *password = kept ? nullptr : password_at(w->c, text);
 
-		n = password ? strlen(password) : text == placeholder ? strcspn(text, "}") + 1 : 1;
+		n = password ? strlen(password) : kept ? kept : dollars ? dollars : 1;
+		expands |= password || dollars > 0;
 		if (password)
-			buf_printf(ret, "%s",
-				   hide(w,
-					compose_name(w->c, NAME_BYTES_MAX,
-						     value_text(json_object_get(w->c->passwords, password))),
-					password));
+			add_placeholder(hide(w,
+					     compose_name(w->c, NAME_BYTES_MAX,
+							  value_text(json_object_get(w->c->passwords, password))),
+					     password),
+					ret);
 		else
 			buf_append(ret, text, n);
-		if (text + n > placeholder)
-			placeholder = find_placeholder(text + n);
+		if (!password && !kept)
+			buf_append(ret, text, dollars);
 	}
+	return expands;
+}
+
+/* Whether the top-level x-kedge.literal lists @path, or a directory above it. */
+static bool is_literal(struct compose *c, const char *path)
+{
+	json_t *entry;
+
+	for (size_t i = 0; (entry = json_array_get(value_at(c->model, "x-kedge.literal"), i)); i++)
+		if (path_is_below(source_normalize(c, path), source_normalize(c, value_text(entry))))
+			return true;
+	return false;
 }
 
 static bool has_password(const struct compose *c, const struct buf *content)
@@ -150,6 +199,7 @@ static int too_large(struct err *e)
 static int add_content(struct wrapping *w, const char *path, json_t *doc, struct err *e)
 {
 	struct buf content = {0}, encoded = {0};
+	bool expands = false;
 	json_t *text;
 	int rc = 0;
 
@@ -159,7 +209,8 @@ static int add_content(struct wrapping *w, const char *path, json_t *doc, struct
 	buf_append(&content, "", 1);
 	text = strlen((char *)content.data) == content.len - 1 ? json_string((char *)content.data) : NULL;
 	if (text)
-		hide_passwords(w, member(doc, "name"), (char *)content.data, &encoded);
+		expands =
+			hide_passwords(w, member(doc, "name"), (char *)content.data, is_literal(w->c, path), &encoded);
 	else if (has_password(w->c, &content))
 		rc = err_set(
 			e, PROTO_E_INVALID,
@@ -168,7 +219,7 @@ static int add_content(struct wrapping *w, const char *path, json_t *doc, struct
 	else
 		base64_append(content.data, content.len - 1, &encoded);
 	buf_append(&encoded, "", 1);
-	if (text && (strstr((char *)encoded.data, "${values.") || strstr((char *)encoded.data, "${site.")))
+	if (expands)
 		(void)json_object_set_new(doc, "expand", json_true());
 	text_put(doc, text ? "text" : "base64", (char *)encoded.data);
 	json_decref(text);

@@ -2,6 +2,8 @@
  * The alerts of fleets. After a change, run `unit_reference --write`. */
 #include "features/fleet/api/feature.h"
 
+#define SHARED_RESOLVED "is no longer the object of this alert: see `kedge fleet status --problem any`"
+
 /* clang-format off */
 const struct alert_type fleet_alerts[] = {
 	[ALERT_FLEET_ROLLOUT_STOPPED] = {
@@ -53,6 +55,41 @@ const struct alert_type fleet_alerts[] = {
 		.code = "fleet-site-revocation-open", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "A site is online, but has not [ended the access](../guides/fleet.md#leavers) of a person.",
 		.remedy = "find the person and the cause with `kedge fleet revocations`",
+	},
+	[ALERT_FLEET_SITE_REPLACED] = {
+		.code = "fleet-site-replaced", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "Another cluster has enrolled as a site that had backups. It gets no rollout until it is [rebuilt](../guides/fleet.md#new-hardware-at-a-site).",
+		.remedy = "restore its data with `kedge site rebuild`, or let it start empty with `kedge fleet resume NAME`",
+	},
+	[ALERT_FLEET_BACKUPS] = {
+		.code = "fleet-backups-failing", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "The backups of [these sites](fleet.md#problems) are overdue or damaged, or leave data out.",
+		.remedy = "list the sites with `kedge fleet status --problem backups`, and see `kedge --site NAME status`",
+		.resolved = SHARED_RESOLVED,
+	},
+	[ALERT_FLEET_FAILOVER] = {
+		.code = "fleet-failover-unverified", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "For 15 minutes, these sites have had all their nodes, but a failover that is at risk or unverified.",
+		.remedy = "list the sites with `kedge fleet status --problem failover`, and see `kedge --site NAME status`",
+		.resolved = SHARED_RESOLVED,
+	},
+	[ALERT_FLEET_UPDATE] = {
+		.code = "fleet-update-failed", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "A host update has failed at these sites.",
+		.remedy = "list the sites with `kedge fleet status --problem update`, and see `kedge --site NAME host-update ls`",
+		.resolved = SHARED_RESOLVED,
+	},
+	[ALERT_FLEET_VERSION] = {
+		.code = "fleet-version-old", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "These sites run an earlier release than the hub's feature level, or have overdue updates.",
+		.remedy = "list the sites with `kedge fleet status --problem version`, and roll out a host update",
+		.resolved = SHARED_RESOLVED,
+	},
+	[ALERT_FLEET_ADDRESS] = {
+		.code = "fleet-address-pending", .severity = ALERT_WARNING, .is_advisory = true,
+		.cause = "These sites have not stored their [`hub-addresses`](../guides/fleet.md#new-hardware-or-addresses-for-the-hub) yet.",
+		.remedy = "keep the old address until they have connected or are upgraded; see `kedge fleet status --problem address`",
+		.resolved = SHARED_RESOLVED,
 	},
 	[ALERT_FLEET_HUB_UNREACHABLE] = {
 		.code = "fleet-hub-unreachable", .severity = ALERT_WARNING, .is_advisory = true,

@@ -3,7 +3,7 @@
 #include "features/fleet/api/feature.h"
 #include "features/fleet/api/fleet.h"
 
-enum { M_fleet_sites, M_fleet_outdated, M_fleet_availability, M_fleet_incidents, M_fleet_at_risk };
+enum { M_fleet_sites, M_fleet_outdated, M_fleet_availability, M_fleet_incidents, M_fleet_at_risk, M_fleet_problems };
 
 const struct metric fleet_metrics[] = {
 	[M_fleet_sites] = {"kedge_fleet_sites", "gauge",
@@ -23,6 +23,9 @@ const struct metric fleet_metrics[] = {
 	[M_fleet_at_risk] = {"kedge_fleet_at_risk_sites", "gauge",
 			     "Sites that would not survive the failure of a node, by their last reports.",
 			     .after = "kedge_fleet_site_incidents"},
+	[M_fleet_problems] = {"kedge_fleet_problem_sites", "gauge",
+			      "Sites that have this [problem](fleet.md#problems), such as failing `backups`.",
+			      .labels = {"problem"}, .after = "kedge_fleet_at_risk_sites"},
 	{0},
 };
 
@@ -45,9 +48,11 @@ static void collect_figures(const struct buf *list, struct buf *out)
 
 void fleet_collect(struct api *api, struct buf *out)
 {
-	const struct metrics_fleet *sites = &fleet_state(api)->fleet_metrics;
+	const struct fleet *f = fleet_state(api)->fleet;
+	const struct fleet_summary *sites = f ? &f->hub.summary : nullptr;
+	char name[NAME_BYTES_MAX];
 
-	if (!sites->is_hub)
+	if (!f || !f->hub.process.is_running)
 		return;
 	metric_put(out, &fleet_metrics[M_fleet_sites], "online", "", sites->online);
 	metric_put(out, &fleet_metrics[M_fleet_sites], "offline", "", sites->offline);
@@ -57,6 +62,8 @@ void fleet_collect(struct api *api, struct buf *out)
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "revocation", "", sites->unrevoked);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "unknown", "", sites->unchecked);
 	metric_put(out, &fleet_metrics[M_fleet_at_risk], "", "", sites->at_risk);
-	if (fleet_state(api)->fleet)
-		collect_figures(&fleet_state(api)->fleet->hub.figures, out);
+	for (unsigned type = 0; type < FLEET_TROUBLE_TYPES; type++)
+		metric_put(out, &fleet_metrics[M_fleet_problems], fleet_problem_name(type, name), "",
+			   sites->problems[type]);
+	collect_figures(&f->hub.figures, out);
 }

@@ -18,6 +18,8 @@ static const struct method methods[] = {
 	{"fleet-site.token", METHOD_DERIVED, VERB_WRITE, FLEET_SITE_KIND, params_fleet_token, .is_strict = true,
 	 .change = method_fleet_token, .applied = method_fleet_token_created, .result = &fleet_token_result,
 	 .summary = "Create an enrolment token"},
+	{"fleet-site.resume", METHOD_CHANGE, VERB_WRITE, FLEET_SITE_KIND, params_fleet_resume, .is_strict = true,
+	 .change = method_fleet_resume, .summary = "Send a replaced site its rollouts without restoring its data"},
 	{"fleet-rollout.approve", METHOD_CHANGE, VERB_WRITE, FLEET_ROLLOUT_KIND, params_fleet_approve, .is_strict = true,
 	 .change = method_fleet_approve, .summary = "Open the ring that awaits approval"},
 	{"fleet-rollout.retry", METHOD_CHANGE, VERB_WRITE, FLEET_ROLLOUT_KIND, params_fleet_retry, .is_strict = true,

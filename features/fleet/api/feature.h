@@ -8,10 +8,6 @@
 struct fleet_feature_state {
 	struct fleet *fleet;   /* created on first use */
 	uint64_t fleet_sought; /* store_changes() + 1 when its objects were last looked for */
-	struct metrics_fleet {
-		bool is_hub; /* and its leader */
-		uint32_t online, offline, unpatched, awaiting_reboot, at_risk, drifted, unrevoked, unchecked;
-	} fleet_metrics;
 };
 
 /* Indexes into fleet_alerts. */
@@ -26,6 +22,12 @@ enum {
 	ALERT_FLEET_SITE_DRIFTED,
 	ALERT_FLEET_SITE_NO_WITNESS,
 	ALERT_FLEET_SITE_UNREVOKED,
+	ALERT_FLEET_SITE_REPLACED,
+	ALERT_FLEET_BACKUPS,
+	ALERT_FLEET_FAILOVER,
+	ALERT_FLEET_UPDATE,
+	ALERT_FLEET_VERSION,
+	ALERT_FLEET_ADDRESS,
 	ALERT_FLEET_HUB_UNREACHABLE
 };
 

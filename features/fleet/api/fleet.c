@@ -90,6 +90,14 @@ static const char *kind_after(const char *kind)
 	return kind == fleet_revocation_kind ? fleet_site_kind.name : NULL;
 }
 
+static void end_listing(struct fleet_side *side)
+{
+	struct fleet_row row = {.revision = side->scan.applied, .level = store_level(side->api->store)};
+
+	fleet_list_addresses(side->api, row.addresses);
+	web_pipe_put(&side->process.pipe, &fleet_row_type, &row);
+}
+
 /* True: there is more. */
 static bool scan_some(struct fleet_side *side, usec_t now)
 {
@@ -114,8 +122,7 @@ static bool scan_some(struct fleet_side *side, usec_t now)
 	s->spent += clock_boottime() - now;
 	s->next = now + SCAN_PAUSE_FACTOR * s->spent;
 	if (!s->kind)
-		web_pipe_put(&side->process.pipe, &fleet_row_type,
-			     &(struct fleet_row){.revision = s->applied, .level = store_level(store)});
+		end_listing(side);
 	return true;
 }
 
@@ -269,10 +276,6 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 	hub = &fleet_state(api)->fleet->hub;
 	has_more = step_side(hub);
 	fleet_expire(fleet_state(api)->fleet, clock_boottime());
-	fleet_state(api)->fleet_metrics =
-		(struct metrics_fleet){hub->process.is_running, hub->summary.online,          hub->summary.offline,
-				       hub->summary.unpatched,  hub->summary.awaiting_reboot, hub->summary.at_risk,
-				       hub->summary.drifted,    hub->summary.unrevoked,       hub->summary.unchecked};
 	return step_side(&fleet_state(api)->fleet->site) || has_more;
 }
 

@@ -53,12 +53,16 @@ void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *na
 
 /* ---- fleet_methods.c ---- */
 
-extern const struct param params_fleet_status[], params_fleet_call[], params_fleet_token[], params_token_seed[];
+extern const struct param params_fleet_status[], params_fleet_call[], params_fleet_token[], params_fleet_resume[],
+	params_token_seed[];
 extern const struct result fleet_call_result, fleet_token_result;
 void method_fleet_status(struct api *api, struct request *r);
 void method_fleet_call(struct api *api, struct request *r);
 int method_fleet_token(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_fleet_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_fleet_resume(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* The addresses of the cluster's nodes, without its witness; "" if they do not fit. */
+void fleet_list_addresses(struct api *api, char ret[FLEET_ADDRESSES_BYTES_MAX]);
 int method_token_seed(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 void fleet_answer(struct fleet *f, struct fleet_reply *reply);
 /* Keep @r until @side responds, and return the ID for that. 0: there are too many, and it was refused. */
@@ -81,8 +85,6 @@ void fleet_serve_read(struct fleet_side *side, const struct fleet_read *read);
 extern const struct param params_fleet_approve[], params_fleet_retry[];
 int method_fleet_approve(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_fleet_retry(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
-/* Pack the pairs of @map, except those whose keys are in @keys, which has spaces around each. */
-void fleet_copy_except(const struct msgpack_object *map, const char *keys, struct pack *p);
 
 /* ---- fleet_revocations.c ---- */
 
@@ -94,6 +96,13 @@ int method_fleet_cancel_revocation(struct api *api, const struct msgpack_object 
 int method_fleet_revocations(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* @state is a fleet_revocation. */
 void fleet_put_revocation(const char *name, struct message_bin state, struct change *c);
+
+/* ---- site_secrets.c ---- */
+
+/* Append the name of each secret of the @site, in NAME_BYTES_MAX bytes. */
+void fleet_list_site_secrets(struct api *api, const char *site, struct buf *ret);
+/* For kind_ops.validate: keep the stored secrets that the document does not name. */
+int fleet_merge_site_secrets(struct plan *plan, struct mistake *m);
 
 /* ---- kinds/fleet.c ---- */
 

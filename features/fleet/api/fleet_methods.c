@@ -8,6 +8,7 @@
 #include "features/fleet/results.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DAY_SEC          86400u
@@ -18,6 +19,7 @@
 const struct param params_fleet_status[] = {
 	{"name", PARAM_STRING, .help = "only this site"},
 	{"after", PARAM_STRING, .help = "the value of `next` in the previous page"},
+	{"problem", PARAM_STRING, .help = "only the sites whose `problems` have this one, or `any`"},
 	{0},
 };
 
@@ -31,8 +33,14 @@ const struct param params_fleet_call[] = {
 
 const struct param params_fleet_token[] = {
 	{"name", PARAM_STRING, .help = "the site's name", .required = true},
-	{"address", PARAM_STRING, .help = "HOST:PORT,... at which the site reaches the hub; by default its nodes"},
+	{"address", PARAM_STRING,
+	 .help = "HOST:PORT,... at which the site reaches the hub; by default its hub-addresses, or the hub's nodes"},
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds"},
+	{0},
+};
+
+const struct param params_fleet_resume[] = {
+	{"name", PARAM_STRING, .help = "the site's name", .required = true},
 	{0},
 };
 
@@ -131,8 +139,14 @@ void method_fleet_status(struct api *api, struct request *r)
 {
 	struct buf empty = {0};
 	struct pack p = {.out = &empty};
+	char problem[NAME_BYTES_MAX] = "";
 	unsigned position = 0;
 
+	(void)unpack_str(unpack_key(r->params, "problem"), problem, sizeof problem);
+	if (unpack_is_str(unpack_key(r->params, "problem")) && !fleet_problems_named(problem)) {
+		ctl_answer(r, PROTO_E_INVALID, "unknown problem: use any|" FLEET_PROBLEMS, NULL);
+		return;
+	}
 	if (!node_leads(api->node)) {
 		ctl_answer(r, PROTO_E_INVALID, "only the leader has the reports of sites: omit 'stale'", NULL);
 		return;
@@ -166,19 +180,65 @@ void method_fleet_call(struct api *api, struct request *r)
 		ctl_answer(r, PROTO_E_NOT_FOUND, text, NULL);
 }
 
-static bool find_addresses(struct api *api, const struct msgpack_object *params, char ret[FLEET_ADDRESSES_BYTES_MAX])
+void fleet_list_addresses(struct api *api, char ret[FLEET_ADDRESSES_BYTES_MAX])
 {
 	struct fleet_address parsed[FLEET_ADDRESSES_MAX];
 	struct store_node nodes[NODES_MAX];
-	size_t n = unpack_key(params, "address") ? 0 : store_nodes(api->store, nodes, NODES_MAX);
+	size_t n = store_nodes(api->store, nodes, NODES_MAX);
 
 	ret[0] = '\0';
-	(void)unpack_str(unpack_key(params, "address"), ret, FLEET_ADDRESSES_BYTES_MAX);
 	for (size_t i = 0, at = 0; i < n && at < FLEET_ADDRESSES_BYTES_MAX; i++)
 		if (!store_node_is_witness(&nodes[i]))
 			at += (size_t)snprintf(ret + at, FLEET_ADDRESSES_BYTES_MAX - at, "%s%s", at ? "," : "",
 					       nodes[i].address);
+	if (fleet_addresses_parse(ret, parsed) == 0)
+		ret[0] = '\0';
+}
+
+static bool find_addresses(struct api *api, const char *site, const struct msgpack_object *params,
+			   char ret[FLEET_ADDRESSES_BYTES_MAX])
+{
+	struct fleet_address parsed[FLEET_ADDRESSES_MAX];
+	struct fleet_site_spec *spec = xcalloc(1, sizeof *spec);
+
+	ret[0] = '\0';
+	if (unpack_key(params, "address"))
+		(void)unpack_str(unpack_key(params, "address"), ret, FLEET_ADDRESSES_BYTES_MAX);
+	else if (kind_load(api, &fleet_site_ops, site, spec) && spec->hub_addresses[0])
+		memcpy(ret, spec->hub_addresses, FLEET_ADDRESSES_BYTES_MAX);
+	else
+		fleet_list_addresses(api, ret);
+	free(spec);
 	return fleet_addresses_parse(ret, parsed) > 0;
+}
+
+static void put_credential(struct api *api, const char *site, const struct fleet_credential *credential,
+			   struct change *c)
+{
+	struct buf state = {0};
+
+	message_encode(&fleet_credential_type, credential, &state);
+	fleet_put_state(api, &fleet_site_ops, site, fleet_view(&state), c);
+	buf_free(&state);
+}
+
+int method_fleet_resume(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	struct fleet_credential credential;
+	struct store_resource row;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	if (!store_resource(api->store, FLEET_SITE_KIND, name, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "site '%s' not found (kedge fleet status)", text_line(name));
+	credential = fleet_credential_load(api, name);
+	if (!credential.is_replaced)
+		return 0;
+	credential.is_replaced = false;
+	change_add(c, &command_resource_expect_type,
+		   &(struct command_resource_expect){resource_key(FLEET_SITE_KIND, name), row.revision});
+	put_credential(api, name, &credential, c);
+	return 0;
 }
 
 /* An enrolled site keeps its key until the new token is used. */
@@ -187,7 +247,6 @@ int method_fleet_token(struct api *api, const struct msgpack_object *params, str
 	char name[NAME_BYTES_MAX], addresses[FLEET_ADDRESSES_BYTES_MAX];
 	uint64_t seconds = TOKEN_DAYS_USUAL * DAY_SEC;
 	struct fleet_credential credential;
-	struct buf state = {0};
 
 	(void)unpack_u64(unpack_key(params, "expires_sec"), &seconds);
 	if (!unpack_str(unpack_key(params, "name"), name, sizeof name) || !name_is_valid(name))
@@ -195,15 +254,13 @@ int method_fleet_token(struct api *api, const struct msgpack_object *params, str
 			       "invalid site name: use at most 63 letters, digits, '.', '_' and '-'");
 	if (seconds < 1 || seconds > TOKEN_DAYS_MAX * DAY_SEC)
 		return err_set(e, PROTO_E_INVALID, "the lifetime must be from 1 s to %d days", TOKEN_DAYS_MAX);
-	if (!find_addresses(api, params, addresses))
+	if (!find_addresses(api, name, params, addresses))
 		return err_set(e, PROTO_E_INVALID, "specify --address as 1 to %d times HOST:PORT, separated by commas",
 			       FLEET_ADDRESSES_MAX);
 	credential = fleet_credential_load(api, name);
 	fleet_key_new(credential.token);
 	credential.expires = clock_cluster() + seconds * USEC_PER_SEC;
-	message_encode(&fleet_credential_type, &credential, &state);
-	fleet_put_state(api, &fleet_site_ops, name, fleet_view(&state), c);
-	buf_free(&state);
+	put_credential(api, name, &credential, c);
 	return 0;
 }
 
@@ -229,7 +286,7 @@ int method_fleet_token_created(struct api *api, const struct msgpack_object *par
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	credential = fleet_credential_load(api, name);
-	if (!credential.token[0] || !find_addresses(api, params, addresses))
+	if (!credential.token[0] || !find_addresses(api, name, params, addresses))
 		return err_set(e, PROTO_E_NOT_FOUND, "the token was already used");
 	(void)snprintf(row.token, sizeof row.token, "kedge-fleet:%s:%s:%s", name, credential.token, addresses);
 	row.expires = credential.expires;

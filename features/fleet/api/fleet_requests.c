@@ -229,7 +229,7 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 			   &(struct command_resource_status){key, row.uid, save->value});
 	else
 		fleet_put_state(side->api, ops, key.name, save->value, &c);
-	if (ops == &fleet_site_ops)
+	if (ops == &fleet_site_ops && save->is_enrolment)
 		memcpy(t->enrols, key.name, sizeof t->enrols);
 	if (consensus_propose(side->api->consensus, c.bodies.data, c.bodies.len, saved_cb, t) != 0)
 		finish(t, PROTO_E_NO_LEADER, "");

@@ -27,22 +27,6 @@ struct stored_rollout {
 	struct unpack opened_secret, opened_status;
 };
 
-void fleet_copy_except(const struct msgpack_object *map, const char *keys, struct pack *p)
-{
-	const struct msgpack_object *key, *value;
-
-	for (size_t i = 0; unpack_pair(map, i, &key, &value); i++) {
-		char name[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
-
-		(void)unpack_str(key, name, sizeof name);
-		(void)snprintf(word, sizeof word, " %s ", name);
-		if (!strstr(keys, word)) {
-			pack_copy(p, key);
-			pack_copy(p, value);
-		}
-	}
-}
-
 static int load(struct api *api, const struct msgpack_object *params, struct stored_rollout *r, struct err *e)
 {
 	(void)unpack_str(unpack_key(params, "name"), r->name, sizeof r->name);

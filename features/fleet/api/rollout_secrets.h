@@ -9,5 +9,7 @@
 void rollout_secrets_hide(struct api *api, void *spec);
 /* For a validator: replace each marker with the text that the rollout has. 0 or mistake_set(). */
 [[nodiscard]] int rollout_secrets_restore(struct plan *plan, struct mistake *m);
+/* For a validator: warn of the first write-only value that no marker hides. */
+void rollout_secrets_warn(const struct plan *plan);
 
 #endif

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge fleet token, kedge fleet enrol and --site. */
 #include "cli/feature.h"
+#include "base/features.h"
 #include "cli/client/follow.h"
+#include "cli/client/release.h"
 #include "cli/arguments/input.h"
 #include "cli/arguments/size.h"
 #include "features/fleet/cli/fleet.h"
 #include "features/fleet/kinds/fleet.h"
+#include "proto/resource/write.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -207,10 +210,13 @@ static int command_fleet_host_witnesses(const struct args *args, struct err *e)
 }
 
 static const struct command fleet_commands[] = {
-	{"fleet status", "[SITE] [--label NAME=VALUE]", "show the sites and rollouts of this hub",
-	 "For an offline site, the last report is shown. To run a command at a site:\n"
+	{"fleet status", "[SITE] [--label NAME=VALUE] [--problem PROBLEM] [--csv]",
+	 "show the sites and rollouts of this hub",
+	 "For an offline site, the last report is shown. PROBLEM is any, offline, critical, nodes, rollout,\n"
+	 "drift, witness, revocation, replaced, backups, failover, update, version or address. To run a\n"
+	 "command at a site:\n"
 	 "  kedge --site shop-12 vm ls",
-	 "--label", 1 | MAY_LACK_LAST, command_fleet_status},
+	 "--label --problem --csv", 1 | MAY_LACK_LAST, command_fleet_status},
 	{"fleet availability", "[SITE] [--label NAME=VALUE] [--csv]",
 	 "show the availability and incidents of each site",
 	 "LOWEST is the availability of the site's worst VM, in this and the previous month. For all VMs:\n"
@@ -218,16 +224,19 @@ static const struct command fleet_commands[] = {
 	 "--label --csv", 1 | MAY_LACK_LAST, command_fleet_availability},
 	{"fleet plan", "-f FILE [SITE]", "show what the rollouts in a file would do at their sites",
 	 "Each selected site makes a dry run. Sites in the file take precedence over the stored ones.\n"
-	 "Exits with 2 if a site refuses the documents or is offline.",
+	 "Exits with 2 if a site refuses the documents, or if all are offline.",
 	 "-f", 1 | MAY_LACK_LAST, command_fleet_plan},
 	{"fleet revert", "ROLLOUT [--wait] [--dry-run]", "return to the last earlier documents that completed",
-	 "Sets revert: true. The next apply of the rollout's file clears it.", "--wait --dry-run", 1,
-	 command_fleet_revert},
+	 "Sets revert: true, which lasts until the rollout gets new documents, or revert: false.", "--wait --dry-run",
+	 1, command_fleet_revert},
 	{"fleet approve", "ROLLOUT", "open the ring that awaits approval",
 	 "The approval covers the present documents. Rings are listed in the rollout's approve-rings.", "", 1,
 	 command_fleet_approve},
 	{"fleet retry", "ROLLOUT SITE", "apply a rollout again at one site",
 	 "Also corrects drift, and resumes a rollout that this site has stopped.", "", 2, command_fleet_retry},
+	{"fleet resume", "SITE", "send a replaced site its rollouts without restoring its data",
+	 "The rollouts then create blank VMs. A site that is rebuilt from its backups needs no such command.", "", 1,
+	 command_fleet_resume},
 	{"fleet revoke", "USER [--cancel] [--dry-run]",
 	 "end a person's sessions, logins and tokens at the hub and at every site",
 	 "  kedge fleet revoke corp/anna.adler@example.com\n"
@@ -274,6 +283,7 @@ static const struct command fleet_commands[] = {
 static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert issue"}, {0}};
 
 static const struct cli_option cli_options[] = {{.name = "--proxy", .has_value = true},
+						{.name = "--problem", .has_value = true},
 						{.name = "--csv"},
 						{.name = "--witness"},
 						{.name = "--delegate-identity"},
@@ -282,8 +292,29 @@ static const struct cli_option cli_options[] = {{.name = "--proxy", .has_value =
 
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 
+/* A hub of the previous release replaces all secrets of a site with those of the document. It lists no names. */
+static int check_secrets_merge(const struct args *args, void *spec, struct err *e)
+{
+	const struct fleet_site_spec *site = spec;
+	struct rpc_answer answer = {0};
+	int rc;
+
+	if (!site->secrets[0] || strcmp(site->secrets, VALUE_KEPT) == 0 || strcmp(site->secrets, "none") == 0 ||
+	    release_check(args, e) >= FEATURE_FLEET_RUNS)
+		return 0;
+	rc = ask_call(args, ASK_READ, "resource.get",
+		      ARGS(ARG_STR("kind", FLEET_SITE_KIND), ARG_STR("name", site->name)), &answer, e);
+	if (unpack_is_str(unpack_key(unpack_key(answer.result, "spec"), "secrets")) &&
+	    !unpack_key(unpack_key(answer.result, "status"), "secrets"))
+		rc = release_require(args, FEATURE_FLEET_RUNS, "changing the secrets of a site by name", e);
+	rpc_free(&answer);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
 static const struct cli_kind cli_kinds[] = {
-	{&fleet_rollout_kind, .complete = rollout_warn, .is_awaited = true, .wait_sec = 86400}, {0}};
+	{&fleet_site_kind, .complete = check_secrets_merge},
+	{&fleet_rollout_kind, .complete = rollout_warn, .is_awaited = true, .wait_sec = 86400},
+	{0}};
 
 const struct cli_feature fleet_cli[] = {{
 	.groups = cli_groups,

@@ -36,6 +36,7 @@ int rollout_warn(const struct args *args, void *spec, struct err *e);
 int command_fleet_plan(const struct args *args, struct err *e);
 int command_fleet_approve(const struct args *args, struct err *e);
 int command_fleet_retry(const struct args *args, struct err *e);
+int command_fleet_resume(const struct args *args, struct err *e);
 int command_fleet_revert(const struct args *args, struct err *e);
 
 #endif

@@ -95,7 +95,5 @@ static void print_availability(const struct args *args, const struct msgpack_obj
 
 int command_fleet_availability(const struct args *args, struct err *e)
 {
-	if (option_flag(args, "--csv") && args->json)
-		return err_set(e, PROTO_E_INVALID, "specify either --csv or --json");
 	return fleet_show(args, print_availability, e);
 }

@@ -2,6 +2,7 @@
  * kedge fleet status. */
 #include "features/fleet/cli/fleet.h"
 
+#include "cli/output/csv.h"
 #include "cli/output/result_table.h"
 
 #include <stdio.h>
@@ -11,6 +12,7 @@
 /* Packs {sites, rollouts} from all pages. */
 static int fetch(const struct args *args, struct pack *out, struct err *e)
 {
+	const char *problem = option_value(args, "--problem");
 	char after[NAME_BYTES_MAX] = "";
 	struct rpc_answer answer = {0};
 	int rc;
@@ -22,7 +24,8 @@ static int fetch(const struct args *args, struct pack *out, struct err *e)
 		const struct msgpack_object *site;
 
 		rc = ask_call(args, ASK_READ, "fleet.status",
-			      ARGS(ARG_STR(args->n_words ? "name" : "after", args->n_words ? args->words[0] : after)),
+			      ARGS(ARG_STR(args->n_words ? "name" : "after", args->n_words ? args->words[0] : after),
+				   ARG_IF(problem, ARG_STR("problem", problem))),
 			      &answer, e);
 		for (size_t i = 0; (site = unpack_at(unpack_key(answer.result, "sites"), i)); i++)
 			if (labels_match(args, site))
@@ -171,6 +174,9 @@ static void print_rollouts(const struct msgpack_object *parent, const char *resu
 		if (text_of(unpack_at(rollouts, i), "next_window", time, sizeof time)[0])
 			(void)printf("The next window of %s opens at %s.\n",
 				     text_of(unpack_at(rollouts, i), "name", name, sizeof name), time);
+		if (text_of(unpack_at(rollouts, i), "next_run", time, sizeof time)[0])
+			(void)printf("The next run of %s begins at %s.\n",
+				     text_of(unpack_at(rollouts, i), "name", name, sizeof name), time);
 	}
 }
 
@@ -178,8 +184,15 @@ static void print_fleet(const struct args *args, const struct msgpack_object *st
 {
 	const struct msgpack_object *sites = unpack_key(status, "sites");
 
+	if (option_flag(args, "--csv")) {
+		csv_export_tables();
+		print_sites(sites);
+		return;
+	}
 	if (unpack_count(sites) > 0)
 		print_sites(sites);
+	else if (option_value(args, "--problem"))
+		(void)printf("no site has this problem\n");
 	else
 		(void)printf("no sites; add one with kedge fleet token SITE\n");
 	print_rollouts(args->n_words ? unpack_at(sites, 0) : status,
@@ -192,6 +205,10 @@ int fleet_show(const struct args *args, fleet_printer *print, struct err *e)
 	struct unpack u = {0};
 	int rc = labels_check(args, e);
 
+	if (rc == 0 && option_flag(args, "--csv") && args->json)
+		rc = err_set(e, PROTO_E_INVALID, "specify either --csv or --json");
+	if (rc == 0 && option_value(args, "--problem") && args->n_words)
+		rc = err_set(e, PROTO_E_INVALID, "specify either a site or --problem");
 	if (rc == 0)
 		rc = fetch(args, &(struct pack){.out = &all}, e);
 	if (rc == 0) {

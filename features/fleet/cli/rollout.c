@@ -17,8 +17,7 @@
 static void warn_of_document(const char *rollout, const struct msgpack_object *doc, const struct msgpack_object *files)
 {
 	const struct msgpack_object *vm = unpack_key(doc, "template") ? unpack_key(doc, "template") : doc;
-	char path[PATH_BYTES_MAX], kind[NAME_BYTES_MAX], text[FIELD_LINES_BYTES_MAX];
-	const struct kind *k = kind_named(text_of(doc, "kind", kind, sizeof kind));
+	char path[PATH_BYTES_MAX], text[FIELD_LINES_BYTES_MAX];
 	struct err why = {0};
 
 	(void)text_of(unpack_key(vm, "cloud-init"), "user-data", path, sizeof path);
@@ -26,12 +25,6 @@ static void warn_of_document(const char *rollout, const struct msgpack_object *d
 		       text, sizeof text) &&
 	    user_data_check(path, &(struct buf){.data = (uint8_t *)text, .len = strlen(text)}, &why) < 0)
 		print_warning("rollout %s: %s", rollout, why.text);
-	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
-		if (f->is_secret && text_of(doc, f->name, text, sizeof text)[0] && !strstr(text, "${values.") &&
-		    !strstr(text, "${site.secrets.") && strcmp(text, VALUE_KEPT) != 0)
-			print_warning(
-				"rollout %s: admins of the hub can read the %s of %s in it; use the field secrets",
-				rollout, f->name, k->article);
 }
 
 int rollout_warn(const struct args *, void *spec, struct err *)
@@ -55,7 +48,7 @@ int rollout_warn(const struct args *, void *spec, struct err *)
 struct planning {
 	const struct args *args;
 	struct document *docs;
-	size_t n_docs, n_planned, n_refused;
+	size_t n_docs, n_planned, n_refused, n_offline;
 	struct pack results;
 };
 
@@ -65,6 +58,7 @@ static void pack_values(const struct fleet_rollout_spec *r, const struct fleet_s
 	char name[2 * NAME_BYTES_MAX];
 
 	pack_map(p);
+	pack_kv_str(p, FLEET_ESCAPES_KEY, "true");
 	pack_kv_str(p, "site.name", site->name);
 	for (size_t i = 0; i < r->n_secrets; i++) {
 		(void)snprintf(name, sizeof name, "values.%.63s", r->secrets[i]);
@@ -112,14 +106,16 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 }
 
 /* A call to an offline site would be retried until the timeout. */
-static int check_online(const struct args *args, const char *site, struct err *e)
+static int check_online(const struct args *args, const char *site, bool *ret_is_offline, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	char health[NAME_BYTES_MAX];
 	int rc = ask_call(args, ASK_READ, "fleet.status", ARGS(ARG_STR("name", site)), &answer, e);
 
-	if (strcmp(text_of(unpack_at(unpack_key(answer.result, "sites"), 0), "health", health, sizeof health),
-		   "offline") == 0)
+	*ret_is_offline =
+		strcmp(text_of(unpack_at(unpack_key(answer.result, "sites"), 0), "health", health, sizeof health),
+		       "offline") == 0;
+	if (*ret_is_offline)
 		rc = err_set(e, PROTO_E_UNREACHABLE, "the site is offline");
 	rpc_free(&answer);
 	return rc;
@@ -130,15 +126,18 @@ static void plan_one(struct planning *all, const struct fleet_rollout_spec *r, c
 	struct rpc_answer answer = {0};
 	struct pack *p = &all->results;
 	struct err e = {0};
-	bool is_refused =
-		check_online(all->args, site->name, &e) < 0 || try_at_site(all->args, r, site, &answer, &e) < 0;
+	bool is_offline = false;
+	bool is_refused = check_online(all->args, site->name, &is_offline, &e) < 0 ||
+			  try_at_site(all->args, r, site, &answer, &e) < 0;
 
 	all->n_planned++;
-	all->n_refused += is_refused;
+	all->n_refused += is_refused && !is_offline;
+	all->n_offline += is_offline;
 	pack_map(p);
 	pack_kv_str(p, "rollout", r->name);
 	pack_kv_str(p, "site", site->name);
 	pack_kv_u64(p, "ring", site->ring);
+	pack_kv_bool(p, "offline", is_offline);
 	pack_kv_str(p, "error", is_refused ? e.text : NULL);
 	pack_key(p, "plan");
 	if (is_refused)
@@ -195,7 +194,10 @@ static int plan_sites(struct planning *all, struct err *e)
 		print_json(u.root, 0);
 	unpack_free(&u);
 	rpc_free(&sites);
-	return rc == 0 && all->n_refused > 0 ? EXIT_REFUSED : rc;
+	if (rc == 0 && all->n_offline > 0)
+		print_warning("%zu of %zu plans are missing, because their sites are offline", all->n_offline,
+			      all->n_planned);
+	return rc == 0 && (all->n_refused > 0 || all->n_offline == all->n_planned) ? EXIT_REFUSED : rc;
 }
 
 int command_fleet_plan(const struct args *args, struct err *e)
@@ -232,7 +234,7 @@ int command_fleet_revert(const struct args *args, struct err *e)
 	return rc;
 }
 
-/* ---- approve and retry ---- */
+/* ---- approve, retry and resume ---- */
 
 int command_fleet_approve(const struct args *args, struct err *e)
 {
@@ -257,6 +259,19 @@ int command_fleet_retry(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("site %s applies rollout %s again\n", args->words[1], args->words[0]);
+	rpc_free(&answer);
+	return rc;
+}
+
+int command_fleet_resume(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, "fleet-site.resume", ARGS(ARG_STR("name", args->words[0])), &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("site %s gets its rollouts\n", args->words[0]);
 	rpc_free(&answer);
 	return rc;
 }

@@ -44,6 +44,47 @@ static bool is_misspelled(const char *text)
 	return false;
 }
 
+static bool is_placeholder(const char *text)
+{
+	return starts_with(text, "${values.") || starts_with(text, "${site.");
+}
+
+size_t fleet_count_dollars(const char *text)
+{
+	size_t n = strspn(text, "$");
+
+	return n > 0 && (is_placeholder(text + n - 1) || is_misspelled(text + n - 1)) ? n : 0;
+}
+
+static bool has_placeholder(const char *text)
+{
+	return strstr(text, "${values.") || strstr(text, "${site.");
+}
+
+static bool has_escape(const char *text)
+{
+	for (; (text = strstr(text, "$${")); text++)
+		if (fleet_count_dollars(text))
+			return true;
+	return false;
+}
+
+static bool knows_escapes(const struct renderer *r)
+{
+	return !r->values || unpack_key(r->values, FLEET_ESCAPES_KEY);
+}
+
+/* Append the dollar signs at @at that are text, and advance it past them. Without values, their pairs stay. */
+static void unescape(const struct renderer *r, char **at, struct buf *out)
+{
+	size_t n = strspn(*at, "$"), paired = fleet_count_dollars(*at) & ~(size_t)1;
+
+	if (paired == 0)
+		paired = n > 1 ? n - 1 : 0;
+	buf_append(out, *at, r->values && fleet_count_dollars(*at) ? paired / 2 : paired);
+	*at += paired;
+}
+
 static void append_escaped(const char *value, struct buf *out)
 {
 	for (const unsigned char *c = (const unsigned char *)value; *c; c++)
@@ -83,15 +124,18 @@ static int substitute(struct renderer *r, const struct msgpack_object *o, struct
 	int rc = 0;
 
 	CHECK(unpack_str(o, r->text, sizeof r->text));
-	for (char *at = r->text; rc == 0 && *at; at++)
+	for (char *at = r->text; rc == 0 && *at; at++) {
+		if (*at == '$' && knows_escapes(r))
+			unescape(r, &at, out);
 		if (!r->values && is_misspelled(at))
-			rc = mistake_set(
-				&r->mistake, o,
-				"unknown placeholder: write ${values.NAME}, ${site.name} or ${site.secrets.NAME}");
-		else if (starts_with(at, "${values.") || starts_with(at, "${site."))
+			rc = mistake_set(&r->mistake, o,
+					 "unknown placeholder: write ${values.NAME}, ${site.name} or "
+					 "${site.secrets.NAME}, or $${ for the text ${");
+		else if (is_placeholder(at))
 			rc = replace(r, o, &at, out);
 		else
 			buf_append(out, at, 1);
+	}
 	buf_append(out, "", 1);
 	return rc;
 }
@@ -202,15 +246,16 @@ static int fill_text(struct renderer *r, const struct msgpack_object *root, stru
 {
 	const struct msgpack_object *text = unpack_key(root, "text");
 	char word[8] = "";
+	bool expands = (unpack_str(unpack_key(root, "expand"), word, sizeof word) && strcmp(word, "true") == 0) ||
+		       starts_with(r->text, CLOUD_CONFIG);
 
-	(void)unpack_str(unpack_key(root, "expand"), word, sizeof word);
-	if (!strstr(r->text, "${values.") && !strstr(r->text, "${site.")) {
+	if (!has_placeholder(r->text) && !(expands && knows_escapes(r) && has_escape(r->text))) {
 		buf_append(out, r->text, strlen(r->text) + 1);
 		return 0;
 	}
 	if (starts_with(r->text, CLOUD_CONFIG))
 		return fill_cloud_config(r, text, out);
-	if (strcmp(word, "true") == 0)
+	if (expands)
 		return substitute(r, text, out);
 	return mistake_set(&r->mistake, root,
 			   "a file cannot contain placeholders unless it is a " CLOUD_CONFIG ", or has expand: true");
@@ -386,6 +431,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		rc = fleet_check_secrets(r, &parsed, &e);
 	if (rc == 0)
 		rc = fleet_check_values(&parsed, &e);
+	if (rc == 0)
+		rc = fleet_find_schedule(&parsed, (char[CALENDAR_BYTES_MAX]){0}, &e);
 	buf_free(&parsed);
 	return rc < 0 ? mistake_set(m, at ? at : root, "%s", e.text) : 0;
 }
@@ -395,7 +442,9 @@ static int check_site(const void *spec, const struct msgpack_object *root, struc
 	const char *secrets = ((const struct fleet_site_spec *)spec)->secrets;
 	struct buf packed = {0};
 	struct err e = {0};
-	int rc = strcmp(secrets, VALUE_KEPT) == 0 ? 0 : fleet_read_site_secrets(secrets, &packed, &e);
+	int rc = strcmp(secrets, VALUE_KEPT) == 0 || strcmp(secrets, "none") == 0
+			 ? 0
+			 : fleet_read_site_secrets(secrets, &packed, &e);
 
 	buf_free(&packed);
 	return rc < 0 ? mistake_set(m, unpack_key(root, "secrets"), "%s", e.text) : 0;

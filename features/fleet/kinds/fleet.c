@@ -2,6 +2,7 @@
  * The fields of fleet sites, rollouts and links. */
 #include "features/fleet/kinds/fleet.h"
 
+#include "base/features.h"
 #include "proto/resource/table.h"
 #include "proto/resource/write.h"
 
@@ -79,6 +80,10 @@ static int check_site(const void *spec, const struct msgpack_object *root, struc
 
 	if (s->witness_address[0] && fleet_addresses_parse(s->witness_address, addresses) != 1)
 		return mistake_set(m, unpack_key(root, "witness-address"), "witness-address must be HOST:PORT");
+	if (s->hub_addresses[0] && fleet_addresses_parse(s->hub_addresses, addresses) == 0)
+		return mistake_set(m, unpack_key(root, "hub-addresses"),
+				   "hub-addresses must be 1 to %d times HOST:PORT, separated by commas",
+				   FLEET_ADDRESSES_MAX);
 	return check_window(s->window, root, m);
 }
 
@@ -105,10 +110,15 @@ static const struct field site_fields[] = {
 	 .in_specs = true, .is_column = true},
 	{"values", "what ${values.NAME} stands for in rollouts; visible to viewers", LONG_MAP(values), .in_specs = true,
 	 .example = "{memory: 2GiB}"},
-	{"window", "replaces the window of the rollouts that have one", TEXT(window), .in_specs = true,
-	 .example = "02:00-04:00 America/Chicago"},
-	{"secrets", "write-only; lines of NAME: VALUE, for ${site.secrets.NAME} in rollouts", LINES(secrets),
-	 .is_secret = true, .stays = true, .example = "'till-key: s3cret'"},
+	{"window", "when any rollout may restart VMs or begin updates here; it replaces the rollout's window",
+	 TEXT(window), .in_specs = true, .example = "02:00-04:00 America/Chicago"},
+	{"secrets",
+	 "write-only; lines of NAME: VALUE, for ${site.secrets.NAME} in rollouts; the other names stay, and NAME: none "
+	 "removes one",
+	 LINES(secrets), .is_secret = true, .stays = true, .by_key = true, .example = "'till-key: s3cret'"},
+	{"hub-addresses", "HOST:PORT,... at which the site also tries to reach this hub, once it has received them",
+	 TEXT(hub_addresses), .in_specs = true, .stays = true, .level = FEATURE_FLEET_RUNS,
+	 .example = "hub2.example.com:7443"},
 	{"witness-address", "makes it a host of witnesses: HOST:PORT of the first one, as the sites reach it",
 	 TEXT(witness_address), .in_specs = true, .example = "witness.example.com:7500"},
 	{"max-witnesses", "how many witnesses such a host runs, on consecutive ports", U32(max_witnesses), .min = 1,
@@ -153,8 +163,10 @@ static const struct field rollout_fields[] = {
 	 BOOL(correct_drift), .preset = "false", .in_specs = true},
 	{"prune", "delete the objects that a new version no longer has, except those that hold data", BOOL(prune),
 	 .preset = "false", .in_specs = true},
-	{"revert", "roll out the last earlier documents that had completed, instead of these", BOOL(revert),
-	 .preset = "false", .in_specs = true},
+	{"revert",
+	 "roll out the last earlier documents that had completed, instead of these; if omitted, it stays until the "
+	 "documents change",
+	 BOOL(revert), .preset = "false", .in_specs = true, .is_computed = true},
 	{"paused", "send the documents to no further site, and restart nothing", BOOL(paused), .shows_default = true,
 	 .preset = "false", .in_specs = true},
 	{"attempt", "raise it to start again with the same documents", U32(attempt), .min = 1, .max = 1000000,

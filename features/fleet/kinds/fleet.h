@@ -36,6 +36,7 @@ struct fleet_site_spec {
 	char secrets[FLEET_SITE_SECRETS_BYTES_MAX];
 	char witness_address[ADDRESS_BYTES_MAX], witness_host[NAME_BYTES_MAX];
 	uint32_t max_witnesses;
+	char hub_addresses[FLEET_ADDRESSES_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 };
 

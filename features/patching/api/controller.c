@@ -2,6 +2,9 @@
  * The leader's loop over the patch plans, and their schedules. */
 #include "features/patching/api/patching.h"
 
+#include "base/codec.h"
+#include "proto/resource/recurring.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +12,8 @@
 
 void patch_begin(struct patch_status *s)
 {
-	*s = (struct patch_status){.schedule = s->schedule, .due = s->due, .started = clock_cluster()};
+	*s = (struct patch_status){
+		.schedule = s->schedule, .due = s->due, .attempt = s->attempt, .started = clock_cluster()};
 	patch_enter(s, PATCH_CHOOSING);
 }
 
@@ -27,11 +31,27 @@ static void note_overrun(struct patch_step *s)
 	controller_add_event(&s->change, &s->key, "%s", t->remaining);
 }
 
+/* The first attempt that a plan sees starts nothing, because the VMs of a new site have not booted yet. */
+static void follow_rollout(struct patch_step *s)
+{
+	struct patch_status *t = s->status;
+	bool is_due = t->attempt && s->spec->attempt > t->attempt;
+
+	t->attempt = s->spec->attempt;
+	t->due = 0;
+	t->schedule = fnv64(FNV64_START, s->spec->schedule, strlen(s->spec->schedule));
+	if (!is_due || t->phase >= PATCH_HALTED)
+		return;
+	patch_begin(t);
+	controller_add_event(&s->change, &s->key, "started by its rollout");
+}
+
 static void follow_schedule(struct patch_step *s)
 {
 	struct patch_status *t = s->status;
 	enum schedule_event event = schedule_step(s->spec->schedule, clock_cluster(), &t->schedule, &t->due);
 
+	t->attempt = 0;
 	if (event == SCHEDULE_WAIT)
 		return;
 	note_overrun(s);
@@ -98,7 +118,7 @@ static void lead_plan(struct api *api, const char *name, usec_t now)
 	struct patch_plan plan;
 	struct patch_step s = {api, &plan.spec, &plan.status, .key = resource_key(PATCH_PLAN_KIND, name), .now = now};
 
-	if (!patch_load(api, name, &plan) || (!plan.spec.schedule[0] && !plan.status.due && !plan.status.token))
+	if (!patch_load(api, name, &plan) || (!plan.spec.schedule[0] && !plan.status.schedule && !plan.status.token))
 		return;
 	if (patch_is_running(&plan.status)) {
 		s.run = run_of(&s);
@@ -107,7 +127,7 @@ static void lead_plan(struct api *api, const char *name, usec_t now)
 		if (!s.run || !s.run->is_held)
 			all->next_step = now + STEP_EVERY;
 	}
-	follow_schedule(&s);
+	(schedule_is_by_rollout(plan.spec.schedule) ? follow_rollout : follow_schedule)(&s);
 	controller_add_status(api, &s.change, &s.key, &patch_status_type, &plan.status);
 	all->is_proposing = controller_propose(api, &s.key, &s.change, proposed_cb, all);
 }

@@ -34,6 +34,7 @@ struct patch_status {
 	char first_failure[PATCH_TEXT_BYTES]; /* and why */
 	uint64_t postponed; /* the hash of the name of the VM that was last postponed, or PATCH_WAS_HELD */
 	uint64_t overran;   /* a scheduled run was left out for this one */
+	uint64_t attempt;   /* of the spec, as last seen with SCHEDULE_BY_ROLLOUT; otherwise 0 */
 };
 
 struct patch_plan {

@@ -3,7 +3,9 @@
 #include "features/patching/api/patching.h"
 
 #include "agent/api/objects/readiness.h"
+#include "base/features.h"
 #include "features/scans/api/guest.h"
+#include "proto/resource/recurring.h"
 #include "store/objects/owners.h"
 
 #include <string.h>
@@ -16,7 +18,7 @@ static const struct message_field fields[] = {F(U64, phase),       F(U64, token)
 					      F(STR, error),       F(U64, incomplete), F(U64, is_incomplete),
 					      F(STR, remaining),   F(STR, previous),   F(U64, is_drained),
 					      F(U64, was_serving), F(U64, failed),     F(STR, first_failure),
-					      F(U64, postponed),   F(U64, overran)};
+					      F(U64, postponed),   F(U64, overran),    F(U64, attempt)};
 const struct message_type patch_status_type = {0, "patch_status", sizeof(struct patch_status), ARRAY_LEN(fields),
 					       fields};
 
@@ -105,6 +107,15 @@ int patch_check_cancel(struct api *api, const struct resource_key *key, struct e
 		       key->name, s.vm);
 }
 
+static int validate(struct plan *plan, struct mistake *)
+{
+	if (schedule_is_by_rollout(((const struct patch_plan_spec *)plan->spec)->schedule)) {
+		plan->level = FEATURE_FLEET_RUNS;
+		plan->feature = "schedule: " SCHEDULE_BY_ROLLOUT;
+	}
+	return 0;
+}
+
 static void readiness(struct api *api, const char *name, struct readiness *ret)
 {
 	struct patch_plan plan;
@@ -112,6 +123,11 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 
 	(void)patch_load(api, name, &plan);
 	if (plan.status.phase == PATCH_HALTED)
+		readiness_fail(ret, NEEDS_REPAIR, "%s", plan.status.error);
+	else if (schedule_is_by_rollout(plan.spec.schedule) &&
+		 (patch_is_running(&plan.status) || plan.spec.attempt != plan.status.attempt))
+		readiness_wait(ret, NEEDS_NOTHING, "patching");
+	else if (schedule_is_by_rollout(plan.spec.schedule) && plan.status.error[0])
 		readiness_fail(ret, NEEDS_REPAIR, "%s", plan.status.error);
 	else if (plan.status.error[0])
 		readiness_wait(ret, NEEDS_OTHERS, "the last run has failed: %s", plan.status.error);
@@ -206,6 +222,7 @@ const struct kind_ops patch_plan_ops = {
 	.restore_status = restore_status,
 	.selects_vms = SELECTS_WITH_SCHEDULE,
 	.check_delete = patch_check_cancel,
+	.validate = validate,
 	.readiness = readiness,
 	.status = status,
 	.status_result = &status_result,

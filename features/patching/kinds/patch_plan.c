@@ -2,7 +2,9 @@
  * The fields of a patch plan. */
 #include "features/patching/kinds/patch_plan.h"
 
+#include "base/features.h"
 #include "proto/resource/kinds.h"
+#include "proto/resource/recurring.h"
 #include "proto/resource/table.h"
 
 #define DAY (86400 * USEC_PER_SEC)
@@ -17,7 +19,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return mistake_in(m, root, "vms", "a patch plan needs vms or match-labels");
 	if (s->rollback && !s->snapshot)
 		return mistake_set(m, unpack_key(root, "rollback"), "rollback requires a snapshot");
-	if (s->schedule[0] && calendar_parse_schedule(s->schedule, &schedule, &e) < 0)
+	if (s->schedule[0] && !schedule_is_by_rollout(s->schedule) &&
+	    calendar_parse_schedule(s->schedule, &schedule, &e) < 0)
 		return mistake_set(m, unpack_key(root, "schedule"), "%s", e.text);
 	if (calendar_parse_window(s->window, &schedule, &e) < 0)
 		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
@@ -33,8 +36,10 @@ static const struct field fields[] = {
 	{"vms", "VMs of the project to patch", NAMES(vms), .in_specs = true, .example = "[web, db]"},
 	{"match-labels", "also patch the VMs of the project that have all these labels", MAP(match_labels),
 	 .in_specs = true, .example = "{patch: weekly}"},
-	{"schedule", "days, times and a time zone; if omitted, the plan runs only on request", TEXT(schedule),
-	 .in_specs = true, .is_column = true, .example = "Sun 03:00 Europe/Berlin"},
+	{"schedule",
+	 "days, times and a time zone, or `rollout` if a hub starts its runs; if omitted, the plan runs only on "
+	 "request",
+	 TEXT(schedule), .in_specs = true, .is_column = true, .example = "Sun 03:00 Europe/Berlin"},
 	{"window", "installations begin only between these times; the remaining VMs wait for the next window",
 	 TEXT(window), .in_specs = true, .example = "Sun 03:00-05:00 Europe/Berlin"},
 	{"reboot", "whether a guest reboots after its update", ENUM(reboot, "if-needed", "always", "never"),
@@ -49,6 +54,8 @@ static const struct field fields[] = {
 	 .min = USEC_PER_SEC, .max = DAY, .preset = "10m", .in_specs = true},
 	{"step-timeout", "time for each download, snapshot, installation and rollback", DURATION(step_timeout),
 	 .min = USEC_PER_SEC, .max = DAY, .preset = "1h", .in_specs = true},
+	{"attempt", "with the schedule `rollout`, a higher one starts a run", U32(attempt), .min = 1, .max = 99999999,
+	 .preset = "1", .in_specs = true, .level = FEATURE_FLEET_RUNS},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "all web servers"},
 };

@@ -12,7 +12,7 @@
 struct patch_plan_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
-	uint32_t n_vms, n_match_labels;
+	uint32_t n_vms, n_match_labels, attempt;
 	char vms[64][NAME_BYTES_MAX];
 	struct named_text match_labels[4];
 	char schedule[CALENDAR_BYTES_MAX], window[CALENDAR_BYTES_MAX], reboot[16];

@@ -3,6 +3,7 @@
 #include "features/updates/api/updates.h"
 
 #include "agent/power/power.h"
+#include "proto/resource/recurring.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -119,16 +120,24 @@ static const char *resolve(const struct software *s, const char *wanted, char re
 	return ret;
 }
 
-/* Only an administrator installs a version again that a node has left. */
+/* Only an administrator installs a version again that a node has left. A rollout must not take that for a pass. */
 static bool skips_left_version(struct decision *d, const char *target)
 {
-	for (size_t i = 0; i < d->n_nodes && d->update->status.began && target[0]; i++)
-		if (strcmp(report_of(d, i)->image.left, target) == 0) {
-			enter(d, UPDATE_IDLE);
-			controller_add_event(&d->change, &d->key, "skipped version %s, from which node %s has returned",
-					     target, d->nodes[i].name);
+	bool is_rollout = schedule_is_by_rollout(d->update->spec.schedule) && !d->update->spec.version[0];
+
+	for (size_t i = 0; i < d->n_nodes && (d->update->status.began || is_rollout) && target[0]; i++) {
+		if (strcmp(report_of(d, i)->image.left, target) != 0)
+			continue;
+		if (is_rollout) {
+			fail(d, "node %s has returned from version %s: publish another, or specify the version",
+			     d->nodes[i].name, target);
 			return true;
 		}
+		enter(d, UPDATE_IDLE);
+		controller_add_event(&d->change, &d->key, "skipped version %s, from which node %s has returned", target,
+				     d->nodes[i].name);
+		return true;
+	}
 	return false;
 }
 

@@ -7,6 +7,8 @@
 #include "agent/api/objects/readiness.h"
 #include "agent/power/power.h"
 #include "base/codec.h"
+#include "base/features.h"
+#include "proto/resource/recurring.h"
 #include "store/objects/owners.h"
 
 #include <stdio.h>
@@ -193,6 +195,10 @@ static int validate(struct plan *plan, struct mistake *)
 	struct store_node nodes[NODES_MAX];
 	uint64_t set = 0;
 
+	if (schedule_is_by_rollout(u.spec.schedule)) {
+		plan->level = FEATURE_FLEET_RUNS;
+		plan->feature = "schedule: " SCHEDULE_BY_ROLLOUT;
+	}
 	if (old && digest_of(old) == digest_of(&u.spec) && old->attempt >= u.spec.attempt &&
 	    old->allow_restart == u.spec.allow_restart && (old->schedule[0] || !u.spec.schedule[0]))
 		return 0;

@@ -3,6 +3,7 @@
 #include "features/updates/kinds/host_update.h"
 
 #include "proto/resource/kinds.h"
+#include "proto/resource/recurring.h"
 #include "proto/resource/table.h"
 #include "proto/resource/write.h"
 
@@ -35,7 +36,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 				   "invalid version '%s': use one such as 0.8.1 (kedge node versions)", s->version);
 	if (calendar_parse_window(s->window, &window, &e) < 0)
 		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
-	if (s->schedule[0] && calendar_parse_schedule(s->schedule, &window, &e) < 0)
+	if (s->schedule[0] && !schedule_is_by_rollout(s->schedule) &&
+	    calendar_parse_schedule(s->schedule, &window, &e) < 0)
 		return mistake_set(m, unpack_key(root, "schedule"), "%s", e.text);
 	return 0;
 }
@@ -58,8 +60,10 @@ static const struct field fields[] = {
 	 .min = USEC_PER_SEC, .max = 7 * 86400 * USEC_PER_SEC, .preset = "2h", .in_specs = true},
 	{"attempt", "raise it to run the update again, or ahead of its schedule", U32(attempt), .min = 1,
 	 .max = 99999999, .preset = "1", .in_specs = true},
-	{"schedule", "days, times and a time zone at which it recurs; if omitted, it runs once", TEXT(schedule),
-	 .in_specs = true, .example = "Sun 02:00 Europe/Berlin"},
+	{"schedule",
+	 "days, times and a time zone at which it recurs, or `rollout` if a hub starts its runs; if omitted, it runs "
+	 "once",
+	 TEXT(schedule), .in_specs = true, .example = "Sun 02:00 Europe/Berlin"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "the fixes of March"},
 };

@@ -31,7 +31,7 @@ READS = """
 ADD_OR_START = """
     backup-target copy,
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
-    fleet approve, fleet host-witnesses, fleet retry,
+    fleet approve, fleet host-witnesses, fleet resume, fleet retry,
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
     node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
     vm start, volume attach, volume export"""

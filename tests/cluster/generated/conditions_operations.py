@@ -17,7 +17,7 @@ EXEMPT = {
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
                                 node.selftest node.start_selftest vm.repair balance.apply vm.reach stack.drill""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
-                                      fleet-site.token fleet-rollout.approve fleet-rollout.retry
+                                      fleet-site.token fleet-site.resume fleet-rollout.approve fleet-rollout.retry
                                       fleet.revoke fleet.cancel_revocation
                                       compliance.scan node.check_updates""",
     "It needs a spare disk": "node.create_pool node.mount_pool",

@@ -143,6 +143,7 @@ class Orders(Case):
         for _ in range(2):
             new.wait_for(lambda: fleets.sites(new)["a"]["health"] in ("ok", "warning", "critical"), 90, "it connects")
             new.wait_for(lambda: states(new) == {"done": "complete", "soaking": "stopped"}, 30, "the rollouts rest")
+            new.wait_for(lambda: "vm done is missing" in str(fleets.sites(new)["a"]), 60, "the site reports its drift")
             new.holds_for(lambda: not vms(), 2, "the site gets no documents")
             new.kill_node(1)
             new.start(1)

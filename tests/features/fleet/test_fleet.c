@@ -161,10 +161,45 @@ static void an_offer_without_a_revision_stays_pending(void **)
 	assert_non_null(strstr(result.text, "Kedge " RELEASE_LOWEST));
 }
 
+static void a_report_shows_its_problems(void **)
+{
+	const struct fleet_report well = {.nodes = 3, .nodes_up = 3, .level = CLUSTER_LEVEL};
+	struct fleet_report r = well;
+
+	assert_int_equal(fleet_report_problems(&r, CLUSTER_LEVEL), 0);
+	r.is_unverified = true;
+	assert_int_equal(fleet_report_problems(&r, CLUSTER_LEVEL), fleet_problems_named("failover"));
+	r.nodes_up = 2;
+	assert_int_equal(fleet_report_problems(&r, CLUSTER_LEVEL), 0);
+	r = (struct fleet_report){.nodes = 1, .nodes_up = 1, .risk = "one node", .level = CLUSTER_LEVEL_LOWEST};
+	assert_int_equal(fleet_report_problems(&r, CLUSTER_LEVEL_LOWEST), 0);
+	assert_int_equal(fleet_report_problems(&r, CLUSTER_LEVEL), fleet_problems_named("version"));
+	r = well;
+	r.has_overdue_update = r.has_failed_update = true;
+	r.backup_alerts = 2;
+	assert_int_equal(fleet_report_problems(&r, CLUSTER_LEVEL), fleet_problems_named("version") |
+									   fleet_problems_named("update") |
+									   fleet_problems_named("backups"));
+}
+
+static void a_site_follows_the_nodes_that_it_reaches(void **)
+{
+	const struct fleet_addresses replaced = {.nodes = "b:1,c:1"}, again = {.nodes = "c:1,d:1"};
+
+	assert_string_equal(fleet_choose_addresses(&replaced, "b:1,c:1", ""), "");
+	assert_string_equal(fleet_choose_addresses(&replaced, "a:1,b:1", ""), "b:1,c:1");
+	assert_string_equal(fleet_choose_addresses(&again, "a:1,b:1", "b:1,c:1"), "c:1,d:1");
+	assert_string_equal(fleet_choose_addresses(&again, "nat:1", "other:1"), "other:1");
+	assert_string_equal(fleet_choose_addresses(&(struct fleet_addresses){"x:1", "a:1"}, "a:1", ""), "x:1");
+	assert_string_equal(fleet_choose_addresses(&(struct fleet_addresses){"x y", ""}, "a:1", ""), "");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(no_ring_opens_behind_an_unproven_one),
 					   cmocka_unit_test(a_value_stays_one_string),
+					   cmocka_unit_test(a_report_shows_its_problems),
+					   cmocka_unit_test(a_site_follows_the_nodes_that_it_reaches),
 					   cmocka_unit_test(a_rise_alone_is_not_news),
 					   cmocka_unit_test(an_old_site_is_told_its_release),
 					   cmocka_unit_test(a_hub_that_ignores_probes_is_too_old),

@@ -103,7 +103,8 @@ class Rings(Case):
         self.assertIn("unknown placeholder", self.apply(rollout(till(description="${value.x}")), check=False).stderr)
         warnings = self.apply(rollout(
             till(**{"cloud-init": {"user-data": "u"}}), {"kind": "file", "name": "u", "text": "packages: []"},
-            {"kind": "secret", "name": "s", "value": "x"}, **{"site-labels": {"example.com/region": "none"}}),
+            {"kind": "web-server", "name": "default", "private-key": "x", "certificate": "${values.c}"},
+            **{"site-labels": {"example.com/region": "none"}}),
             wait=True).stderr
         for text in ("#cloud-config", "use the field secrets", "no enrolled site"):
             self.assertIn(text, warnings)

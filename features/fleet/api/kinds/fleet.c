@@ -15,25 +15,43 @@
 
 #define UNREACHABLE_AFTER (300 * USEC_PER_SEC)
 
-struct fleet_credential fleet_credential_load(struct api *api, const char *site)
+static struct fleet_credential load_credential(struct api *api, const char *kind, const char *name)
 {
 	struct fleet_credential credential;
 	struct buf secret = {0};
 
-	(void)store_resource_part(api->store, FLEET_SITE_KIND, site, RESOURCE_SECRET, &secret);
+	(void)store_resource_part(api->store, kind, name, RESOURCE_SECRET, &secret);
 	if (!fleet_decode(&fleet_credential_type, fleet_state_of(fleet_view(&secret)), &credential))
 		credential = (struct fleet_credential){0};
 	buf_free(&secret);
 	return credential;
 }
 
+struct fleet_credential fleet_credential_load(struct api *api, const char *site)
+{
+	return load_credential(api, FLEET_SITE_KIND, site);
+}
+
 struct connection {
 	const char *state, *error;
+	struct fleet_credential credential;
+	struct buf secrets; /* their names */
 };
+
+static void put_secrets(const void *row, struct result_out *out)
+{
+	const struct buf *names = &((const struct connection *)row)->secrets;
+
+	for (size_t at = 0; at < names->len; at += NAME_BYTES_MAX)
+		result_put_text(out, (const char *)names->data + at);
+}
 
 #define S struct connection
 static const struct result_key site_status_keys[] = {
 	{"state", RESULT_STRING, FROM(state), .values = "enrolled|unenrolled"},
+	{"secrets", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_secrets, .help = "their names"},
+	{"replaced", RESULT_BOOLEAN | OR_ABSENT, FROM(credential.is_replaced),
+	 .help = "it gets no rollout until its data is restored"},
 	{0},
 };
 static const struct result site_status_result = {"FleetSiteStatus", site_status_keys};
@@ -41,6 +59,8 @@ static const struct result site_status_result = {"FleetSiteStatus", site_status_
 static const struct result_key link_status_keys[] = {
 	{"state", RESULT_STRING, FROM(state), .values = "connected|connecting|unknown"},
 	{"error", RESULT_STRING | OR_NULL, FROM(error)},
+	{"hub_addresses", RESULT_STRING | OR_ABSENT, FROM(credential.told),
+	 .help = "further ones that the hub has sent"},
 	{0},
 };
 static const struct result link_status_result = {"FleetLinkStatus", link_status_keys};
@@ -48,18 +68,22 @@ static const struct result link_status_result = {"FleetLinkStatus", link_status_
 
 static void pack_site(struct api *api, const char *name, struct pack *p)
 {
-	bool is_enrolled = fleet_credential_load(api, name).key[0];
+	struct connection row = {.credential = fleet_credential_load(api, name)};
 
-	result_pack(p, &site_status_result, &(struct connection){.state = is_enrolled ? "enrolled" : "unenrolled"});
+	row.state = row.credential.key[0] ? "enrolled" : "unenrolled";
+	fleet_list_site_secrets(api, name, &row.secrets);
+	result_pack(p, &site_status_result, &row);
+	buf_free(&row.secrets);
 }
 
-static void pack_link(struct api *api, const char *, struct pack *p)
+static void pack_link(struct api *api, const char *name, struct pack *p)
 {
 	struct fleet_summary s =
 		fleet_state(api)->fleet ? fleet_state(api)->fleet->site.summary : (struct fleet_summary){0};
 	const char *state = s.is_connected ? "connected" : node_leads(api->node) ? "connecting" : "unknown";
 
-	result_pack(p, &link_status_result, &(struct connection){state, s.problem});
+	result_pack(p, &link_status_result,
+		    &(struct connection){state, s.problem, .credential = load_credential(api, FLEET_LINK_KIND, name)});
 }
 
 static void judge_link(struct api *api, const char *, struct readiness *r)
@@ -178,6 +202,19 @@ static bool has_previous(const struct plan *plan)
 	return found;
 }
 
+/* A document that omits `revert` ends a revert only if it has new documents. */
+static void settle_revert(struct plan *plan, bool is_replaced)
+{
+	const struct msgpack_object *given = unpack_key(plan->doc, "revert");
+	const struct fleet_rollout_spec *old = plan->old;
+	struct fleet_rollout_spec *spec = plan->spec;
+
+	if (!old || !old->revert || (given && !unpack_is_nil(given)))
+		return;
+	spec->revert = !is_replaced;
+	plan_set(plan, "revert");
+}
+
 static int validate_rollout(struct plan *plan, struct mistake *m)
 {
 	const struct fleet_rollout_spec *old = plan->old, *spec = plan->spec;
@@ -186,7 +223,10 @@ static int validate_rollout(struct plan *plan, struct mistake *m)
 	if (rollout_secrets_restore(plan, m) < 0)
 		return -EINVAL;
 	is_replaced = old && strcmp(old->documents, spec->documents) != 0;
-	if (is_replaced && has_completed(plan, old->documents))
+	settle_revert(plan, is_replaced);
+	if (!old || is_replaced)
+		rollout_secrets_warn(plan);
+	if (is_replaced && !old->revert && has_completed(plan, old->documents))
 		keep_previous(plan, old);
 	if (spec->revert && !has_previous(plan))
 		return mistake_in(
@@ -194,7 +234,7 @@ static int validate_rollout(struct plan *plan, struct mistake *m)
 			"cannot revert, because no earlier documents have completed: correct the documents instead");
 	if (is_replaced && spec->revert)
 		effect_add(plan->places->effects, EFFECT_BLOCKED, FLEET_ROLLOUT_KIND, plan->name,
-			   "ignores its new documents while revert is set");
+			   "ignores its new documents while revert is set: remove that line, or set revert: false");
 	return 0;
 }
 
@@ -265,11 +305,7 @@ static void add_site_effects(struct api *api, const char *name, struct buf *effe
 /* The hub takes it from there: see read_rebuilt(). */
 static void restore_rollout(const void *, const struct msgpack_object *old, struct buf *ret)
 {
-	char state[NAME_BYTES_MAX] = "running";
-
-	(void)unpack_str(unpack_key(old, unpack_key(old, "rebuilt") ? "rebuilt" : "state"), state, sizeof state);
-	result_encode(&fleet_saved_result,
-		      &(struct fleet_saved_row){.rebuilt = state, .proven = number_in(old, "proven")}, ret);
+	fleet_restore_status(old, ret);
 }
 
 /* Using a site means calling it, with no more than the caller's own role. */
@@ -280,6 +316,7 @@ const struct kind_ops fleet_site_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_VIEWER},
 	.limit = FLEET_SITES_MAX,
 	.gives_access = true,
+	.validate = fleet_merge_site_secrets,
 	.status = pack_site,
 	.status_result = &site_status_result,
 	.readiness = judge_site,

@@ -169,6 +169,10 @@ const WORDINGS: Record<string, Wording> = {
   },
   'directory-user.unlock': { applies: (user: { status?: DirectoryUserStatus }) => user.status?.state === 'locked', text: 'The user can try codes again.' },
   'fleet-site.token': { label: 'Create token', text: 'The site enrols with this token, once.' },
+  'fleet-site.resume': {
+    label: 'Start without its data', isDestructive: true, applies: (site: { status?: { replaced?: boolean } }) => !!site.status?.replaced,
+    text: 'The replaced site gets its rollouts, which create blank VMs. To keep its data, rebuild it from its backups instead.',
+  },
   'fleet-rollout.approve': {
     label: 'Approve', applies: (rollout: { status?: FleetRolloutStatus }) => !!rollout.status?.awaits_approval,
     text: 'The next ring gets the present documents.',

@@ -42,6 +42,10 @@ function noteOf({ health, seen, report, rollouts }: FleetSiteOverview): string {
   return report?.alert ?? (result ? `${result.name}: ${result.drift ?? result.reason}` : report?.risk ?? '');
 }
 
+function problemsOf({ problems = [] }: FleetSiteOverview): string {
+  return problems.join(', ');
+}
+
 function openLink(name: string, style = ''): Child {
   return !shownSite && h('a.button', { class: style, href: `?site=${encodeURIComponent(name)}#/`, 'aria-label': `Open site ${name}` }, 'Open');
 }
@@ -85,6 +89,7 @@ function siteTable(rows: FleetSiteOverview[]): Child {
       reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
       reported('Scan', scanOf),
       reported('Role', report => [report.role, report.delegate_identity && 'identity', report.delegate_secrets && 'secrets'].filter(Boolean).join(' + ')),
+      { title: 'Problems', cell: problemsOf, value: problemsOf, class: 'wide' },
       { title: 'Note', cell: noteOf, value: noteOf, class: 'text long' },
       { title: '', cell: row => row.report && row.health !== 'offline' && openLink(row.name, 'small'), class: 'number' },
     ],
@@ -106,6 +111,7 @@ function rolloutTable(rows: FleetRolloutOverview[]): Child {
       { title: 'Ring', cell: row => String(row.ring ?? '-') },
       { title: 'Passed', cell: row => `${row.passed} of ${row.sites}${row.failed ? `, ${row.failed} failed` : ''}` },
       { title: 'Next window', cell: row => row.next_window && moment(row.next_window), class: 'wide' },
+      { title: 'Next run', cell: row => row.next_run && moment(row.next_run), class: 'wide' },
       { title: 'Reason', cell: row => row.reason ?? (row.revert && 'sends the previous documents'), class: 'text long' },
       { title: '', cell: rolloutAction, class: 'number' },
     ],
