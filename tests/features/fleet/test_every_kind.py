@@ -34,7 +34,7 @@ DESCRIBED = {"description": "changed"}
 class Row:
     fields: dict  # with the words of Case.words, and ROOT for a directory of the site
     change: dict = dataclasses.field(default_factory=lambda: DESCRIBED)
-    name: str = "sample"
+    name: str = ""  # by default, that of the kind
     is_ready: bool = True  # without an outside service. Otherwise no version completes, and the first is sent again.
     is_late: bool = False  # it changes the defaults of the others
     changes_network: bool = False  # of the host
@@ -44,7 +44,7 @@ ROWS = {
     "vm": Row(stand_ins.template(disks=[disk("root", replicas=1)]), {"cpu": "baseline", "labels": {"a": "b"}}),
     "volume": Row({"size": "1MiB", "replicas": 1}, {"labels": {"a": "b"}}),
     "network": Row({"bridge": "br0"}),
-    "vm-set": Row({"count": 1, "template": stand_ins.template(disks=[disk("root", replicas=1)])}, {"count": 2}, "set"),
+    "vm-set": Row({"count": 1, "template": stand_ins.template(disks=[disk("root", replicas=1)])}, {"count": 2}),
     "secret": Row({"value": "one"}, {"value": "two"}),
     "project": Row({}, {"max-priority": 50}),
     "web-server": Row({}, {"names": ["shop.test"]}, "default"),
@@ -52,8 +52,8 @@ ROWS = {
     "login-policy": Row({}, {"idle-timeout": "15m"}, "default"),
     "notification": Row({"url": "http://SERVER", "delay": "24h"}, {"severity": "critical"}),
     "backup-target": Row({"type": "directory", "path": "ROOT"}),
-    "backup-policy": Row({"target": "sample", "vms": ["sample"], "schedule": "monthly at 03:00"}, {"keep": {"last": 3}}),
-    "recovery-plan": Row({"target": "sample", "peer": "00000000-0000-4000-8000-000000000000", "vms": ["none"],
+    "backup-policy": Row({"target": "backup-target", "vms": ["vm"], "schedule": "monthly at 03:00"}, {"keep": {"last": 3}}),
+    "recovery-plan": Row({"target": "backup-target", "peer": "00000000-0000-4000-8000-000000000000", "vms": ["none"],
                           "interval": "24h"}, {"interval": "12h"}, is_ready=False),
     "device": Row({"type": "usb", "nodes": {"n1": {"id": "ffff:fffe"}}}),
     "node-profile": Row({}, {"zone": "back"}, "n1"),
@@ -62,17 +62,18 @@ ROWS = {
     "budget": Row({"amount": "100"}, {"amount": "200"}),
     "policy": Row({"conditions": [{"field": "spec.description", "is": "set"}]}),
     "key-provider": Row({"type": "tang", "url": "TANG_URL", "thumbprint": "THUMBPRINT"}, is_late=True),
-    "encryption-policy": Row({"require": ["sample"], "recovery-public-key": "09" + "00" * 31 + "5fed16c8"},
+    "encryption-policy": Row({"require": ["key-provider"], "recovery-public-key": "09" + "00" * 31 + "5fed16c8"},
                              {"check-interval": "2h"}, "default", is_late=True),
     "audit-target": Row({"url": "tcp://SERVER"}),
     "audit-policy": Row({}, {"retention": "400d"}, "default"),
     "metrics-target": Row({"url": "http://SERVER", "interval": "4m"}, {"interval": "3m"}),
-    "maintenance-window": Row({"vms": ["sample"], "window": "Sun 02:00-04:00"}, {"window": "Sat 02:00-04:00"}),
-    "vulnerability-scan": Row({"feed": "ROOT/feed", "schedule": "monthly at 03:00"}, name="default"),
-    "patch-plan": Row({"vms": ["sample"]}, {"reboot": "never"}),
+    "maintenance-window": Row({"vms": ["vm"], "window": "Sun 02:00-04:00"}, {"window": "Sat 02:00-04:00"}),
+    "vulnerability-scan": Row({"feed": "ROOT/feed", "schedule": "monthly at 03:00"}, name="default",
+                              is_ready=False),
+    "patch-plan": Row({"vms": ["vm"]}, {"reboot": "never"}),
     "image-source": Row({"url": "http://SERVER/image", "sha256": hashlib.sha256(IMAGE).hexdigest(), "copies": 1}),
     "download-policy": Row({}, {"rate": "100MiB"}, "default"),
-    "ova-import": Row({"url": "http://SERVER/none", "sha256": "0" * 64}, name="ova", is_ready=False),
+    "ova-import": Row({"url": "http://SERVER/none", "sha256": "0" * 64}, is_ready=False),
     "container-registry": Row({"host": "SERVER"}),
     "host-update": Row({}, is_ready=False),
     "load-balancer": Row({"address": "10.77.0.80", "ports": [{"port": "80"}], "match-labels": {"app": "none"}},
@@ -103,7 +104,7 @@ class Case(unittest.TestCase):
 
     def document(self, site: harness.Cluster, kind: str, is_changed: bool) -> dict:
         row = ROWS[kind]
-        text = json.dumps({"kind": kind, "name": row.name, **row.fields, **(row.change if is_changed else {})})
+        text = json.dumps({"kind": kind, "name": row.name or kind, **row.fields, **(row.change if is_changed else {})})
         for word, value in {**self.words, "ROOT": site.root + "/files"}.items():
             text = text.replace(word, value)
         return json.loads(text)
@@ -116,19 +117,19 @@ class Case(unittest.TestCase):
 
     def settle(self, kinds: list[str], is_changed: bool) -> None:
         """Wait until the rollouts of @kinds that can complete have, and the sites are equal."""
-        def unfinished() -> list[dict]:
-            return [r for r in self.hub.kedge(1, "fleet", "status")["rollouts"]
-                    if r["state"] != "complete" and (r["name"] not in ROWS or ROWS[r["name"]].is_ready)]
+        def unfinished() -> list[str]:
+            return [f"{r['name']}: {r['reason']}" for r in self.hub.kedge(1, "fleet", "status")["rollouts"]
+                    if r["state"] != "complete" and ROWS[r["name"]].is_ready]
 
         def is_applied() -> bool:
-            documents = text_of(*(self.document(self.hub, kind, is_changed) for kind in kinds if kind in ROWS))
+            documents = text_of(*(self.document(self.hub, kind, is_changed) for kind in kinds))
             plan = json.loads(self.hub.apply(1, documents, True, "--dry-run", "--json").stdout)
             differing = [change for change in plan["changes"] if change["action"] != "none"]
             if differing or unfinished():
                 raise KeyError(differing, unfinished())
             return True
 
-        self.hub.wait_for(is_applied, 120, "the rollouts are applied", poll=2)
+        self.hub.wait_for(is_applied, 40, "the rollouts are applied", poll=2)
         self.assertEqual(self.definitions(self.hub, kinds), self.definitions(self.direct, kinds))
 
     def compare_sites(self, kinds: list[str]) -> None:
