@@ -27,6 +27,7 @@ from stand_ins import disk, text_of
 from test_rollouts import rollout
 
 IMAGE = bytes(range(256)) * 4096
+CHOSEN = re.compile(r"([0-9a-f]{2}:){5}[0-9a-f]{2}|[0-9a-f-]{36}|(?<=image: )(job|container)-[\w-]+|(?<=-files-)\w+")
 DESCRIBED = {"description": "changed"}
 
 
@@ -46,7 +47,7 @@ ROWS = {
     "network": Row({"bridge": "br0"}),
     "vm-set": Row({"count": 1, "template": stand_ins.template(disks=[disk("root", replicas=1)])}, {"count": 2}),
     "secret": Row({"value": "one"}, {"value": "two"}),
-    "project": Row({}, {"max-priority": 50}),
+    "project": Row({}, {"max-priority": 200}),
     "web-server": Row({}, {"names": ["shop.test"]}, "default"),
     "identity-provider": Row({"oidc": {"issuer": "https://SERVER", "client-id": "kedge"}, "disabled": True}),
     "login-policy": Row({}, {"idle-timeout": "15m"}, "default"),
@@ -110,10 +111,9 @@ class Case(unittest.TestCase):
         return json.loads(text)
 
     def definitions(self, site: harness.Cluster, kinds: list[str]) -> dict[str, str]:
-        """Returns the documents of each kind, without what each site chooses at random."""
+        """Returns the documents of each kind, without the IDs and the internal names that each site chooses."""
         found = {kind: site.command(1, "get", kind).stdout.replace(site.root, "ROOT") for kind in kinds}
-        return {kind: re.sub(r"([0-9a-f]{2}:){5}[0-9a-f]{2}|[0-9a-f-]{36}|(?<=revision: )\d+", "-", text)
-                for kind, text in found.items()}
+        return {kind: CHOSEN.sub("-", text) for kind, text in found.items()}
 
     def settle(self, kinds: list[str], is_changed: bool) -> None:
         """Wait until the rollouts of @kinds that can complete have, and the sites are equal."""
