@@ -202,8 +202,7 @@ static char *describe(const struct hypervisor_vm *vm)
 	if (vm->initrd[0])
 		buf_printf(&lines, "-initrd\n%s\n", vm->initrd);
 	for (size_t i = 0; i < vm->n_disks; i++)
-		buf_printf(&lines, "\"export\":\"%s\"\n\"serial\":\"%s\"\n", vm->disks[i].volume,
-			   vm->disks[i].serial);
+		buf_printf(&lines, "\"export\":\"%s\"\n\"serial\":\"%s\"\n", vm->disks[i].volume, vm->disks[i].serial);
 	buf_printf(&lines, "\"id\":\"%s\"%c", strcmp(vm->name, UNSTAMPED) == 0 ? "" : vm->stamp, '\0');
 	return (char *)lines.data;
 }

@@ -6,7 +6,6 @@
 
 #include "cli/arguments/input.h"
 #include "proto/resource/resource.h"
-#include "proto/resource/write.h"
 
 #include <stdio.h>
 #include <stdlib.h>

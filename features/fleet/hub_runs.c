@@ -47,6 +47,17 @@ static void begin_run(struct rollout_runs *runs)
 	runs->ring = 0;
 }
 
+/* Note what the run has proven, and begin the next if that is due. A late one needs a window to protect the guests. */
+static void end_run(const struct rollout *r, enum schedule_event event, struct rollout_runs *runs)
+{
+	runs->proven = runs->count;
+	if (runs->version[0])
+		memcpy(runs->proven_version, runs->version, sizeof runs->version);
+	if (!r->spec.paused && !r->spec.revert &&
+	    (event == SCHEDULE_DUE || (event == SCHEDULE_MISSED && r->spec.window[0])))
+		begin_run(runs);
+}
+
 void hub_follow_schedule(const struct hub *h, const struct rollout *r, struct rollout_status *ret)
 {
 	struct rollout_runs *runs = &ret->runs;
@@ -64,13 +75,7 @@ void hub_follow_schedule(const struct hub *h, const struct rollout *r, struct ro
 	}
 	if (!runs->version[0])
 		note_version(h, r, runs);
-	if (ret->state != FLEET_COMPLETE)
-		return;
-	runs->proven = runs->count;
-	if (runs->version[0])
-		memcpy(runs->proven_version, runs->version, sizeof runs->version);
-	if (!r->spec.paused && !r->spec.revert &&
-	    (event == SCHEDULE_DUE || (event == SCHEDULE_MISSED && r->spec.window[0])))
-		begin_run(runs);
+	if (ret->state == FLEET_COMPLETE)
+		end_run(r, event, runs);
 	CHECK(runs->proven <= runs->count);
 }

@@ -3,8 +3,8 @@
  *
  * In a block mapping, an entry begins at a line that is neither indented nor a comment, outside a quoted scalar. In a
  * flow mapping, it ends at its comma. Each value is copied unchanged behind "NAME:" at the start of a line, where it
- * means the same. Anything for which that might not hold is refused: repeated names, anchors, tags, collections, an indented mapping,
- * and line breaks other than LF and CRLF. */
+ * means the same. Anything for which that might not hold is refused: repeated names, anchors, tags, collections, an
+ * indented mapping, and line breaks other than LF and CRLF. */
 #include "features/fleet/scan.h"
 
 #include <stdio.h>

@@ -3,7 +3,6 @@
 #include "agent/api/alerts/routine.h"
 
 #include "agent/api/alerts/alert_codes.h"
-#include "agent/node/placement.h"
 
 #include <string.h>
 

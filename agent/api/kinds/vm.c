@@ -4,7 +4,6 @@
 #include "agent/api/objects/effects.h"
 #include "agent/api/kinds.h"
 #include "agent/api/objects/readiness.h"
-#include "agent/node/placement.h"
 #include "agent/api/apply/spec.h"
 #include "agent/api/objects/views.h"
 #include "agent/api/vms/system_disk.h"

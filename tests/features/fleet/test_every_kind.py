@@ -63,7 +63,7 @@ ROWS = {
     "budget": Row({"amount": "100"}, {"amount": "200"}),
     "policy": Row({"conditions": [{"field": "spec.description", "is": "set"}]}),
     "key-provider": Row({"type": "tang", "url": "TANG_URL", "thumbprint": "THUMBPRINT"}, is_late=True),
-    "encryption-policy": Row({"require": ["key-provider"], "recovery-public-key": "09" + "00" * 31 + "5fed16c8"},
+    "encryption-policy": Row({"require": [{"any-of": ["key-provider"]}], "recovery-public-key": "09" + "00" * 31 + "5fed16c8"},
                              {"check-interval": "2h"}, "default", is_late=True),
     "audit-target": Row({"url": "tcp://SERVER"}),
     "audit-policy": Row({}, {"retention": "400d"}, "default"),

@@ -190,6 +190,7 @@ class PreviousRelease(test_convergence.Case):
         def upgrade(cluster: harness.Cluster) -> None:
             cluster.kill_node(1)
             cluster.node(1).bin = harness.BUILD
+            harness.set_option(cluster.node(1).dir + "/kedge.conf", "upgrade", "way-back", "1s")
             cluster.start(1)
             cluster.wait_for(lambda: cluster.command(1, "node", "ls"), 60, "it runs")
             cluster.wait_for(lambda: cluster.status(1)["level"] == previous_release.current_level(), 180, "its level")
