@@ -2,6 +2,7 @@
  * The CPU of a domain, and the models that this node can provide. */
 #include "hypervisor/cpu_xml.h"
 
+#include "base/cpu_levels.h"
 #include "hypervisor/qos_xml.h"
 
 #include <string.h>
@@ -82,8 +83,8 @@ static const char *const *speculation_controls(void)
  * the check, QEMU omits what the host lacks, so the additions of version 3 never prevent a start. */
 static void add_baseline_cpu(xmlNodePtr domain, bool is_version_3, bool is_kvm)
 {
-	static const char *const v2[] = {"cx16", "lahf_lm", "pni", "popcnt", "sse4.1", "sse4.2", "ssse3", NULL};
-	static const char *const crypto[] = {"aes", "pclmuldq", NULL}, *const nested[] = {"svm", NULL};
+	static const char *const v2[] = {CPU_FEATURES_V2, NULL};
+	static const char *const crypto[] = {CPU_FEATURES_CRYPTO, NULL}, *const nested[] = {"svm", NULL};
 	xmlNodePtr cpu = child(domain, "cpu", NULL);
 
 	attribute(cpu, "mode", "custom");
@@ -124,9 +125,8 @@ static void add_topology(xmlNodePtr cpu, const struct hypervisor_vm *vm)
 /* A node below the level gets no such VM. RDRAND is no part of it, but such CPUs have it. */
 static void add_level(xmlNodePtr cpu, uint32_t level)
 {
-	static const char *const v3[] = {"abm", "avx",   "avx2",   "bmi1",  "bmi2", "f16c",
-					 "fma", "movbe", "rdrand", "xsave", NULL};
-	static const char *const v4[] = {"avx512bw", "avx512cd", "avx512dq", "avx512f", "avx512vl", NULL};
+	static const char *const v3[] = {CPU_FEATURES_V3, NULL};
+	static const char *const v4[] = {CPU_FEATURES_V4, NULL};
 
 	if (level >= 3)
 		add_cpu_features(cpu, "require", v3);

@@ -151,6 +151,25 @@ static void check_serial(struct appliance *a, struct machine *m)
 	m->serial[0] = '\0';
 }
 
+/* Lists what a licence may depend on, and the definition has not stated. Only a QEMU host has a known machine. */
+static void note_identity(struct appliance *a, const struct machine *m)
+{
+	bool lacks_serial = false;
+
+	for (size_t i = 0; i < m->n_disks; i++)
+		lacks_serial |= !m->disks[i].serial[0];
+	if (!m->is_from_qemu)
+		appliance_note_change(
+			a,
+			"%s: the CPU model, the board and the disks' serial numbers; %s; if one depends on "
+			"them, set cpu, smbios and disks.NAME.serial",
+			m->name,
+			m->is_windows ? "Windows and licences may require activation"
+				      : "licences and paths in /dev/disk/by-id may break");
+	else if (lacks_serial)
+		appliance_note_change(a, "%s: a disk without a serial number gets its name as one", m->name);
+}
+
 void machine_choose_hardware(struct appliance *a, struct machine *m)
 {
 	CHECK(m->boot_disk < m->n_disks);
@@ -170,7 +189,6 @@ void machine_choose_hardware(struct appliance *a, struct machine *m)
 				      "%s: USB 2 becomes xHCI, for which this guest has no driver; a dongle needs "
 				      "devices=legacy",
 				      m->name);
-	appliance_note_change(a, "%s: the CPU model, the board and the disks' serial numbers; %s", m->name,
-			      m->is_windows ? "Windows and licences may require activation"
-					    : "paths in /dev/disk/by-id change, but UUIDs and labels do not");
+	machine_choose_settings(a, m);
+	note_identity(a, m);
 }

@@ -3,6 +3,7 @@
 #include "cli/convert/machine.h"
 #include "cli/convert/xml.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -94,6 +95,39 @@ static int read_source(const xmlNode *source, const char *format, struct machine
 	return rc;
 }
 
+/* Returns the limit of a disk in @unit, such as "iops_sec". Limits for both directions count as their sum. */
+static uint64_t read_limit(const xmlNode *disk, const char *unit)
+{
+	static const char *const directions[] = {"total", "read", "write"};
+	uint64_t limits[ARRAY_LEN(directions)];
+	char name[MACHINE_WORD_BYTES];
+
+	for (size_t i = 0; i < ARRAY_LEN(directions); i++) {
+		(void)snprintf(name, sizeof name, "%s_%s", directions[i], unit);
+		limits[i] = number(xml_text(xml_child(xml_child(disk, "iotune"), name))) & INT64_MAX;
+	}
+	return limits[0] ? limits[0] : limits[1] && limits[2] ? limits[1] + limits[2] : 0;
+}
+
+/* Without a serial number, a SCSI disk is named after its drive, and QEMU counts the places of the board's ports. */
+static void read_serial(const struct domain *d, const xmlNode *node, struct machine_disk *ret)
+{
+	const char *bus = of(node, "target", "bus");
+	unsigned controller = (uint8_t)number(of(node, "address", "controller"));
+	unsigned channel = (uint8_t)number(of(node, "address", "bus")),
+		 unit = (uint8_t)number(of(node, "address", "unit"));
+
+	text_fit(ret->serial, sizeof ret->serial, xml_text(xml_child(node, "serial")));
+	if (ret->serial[0] || !is(of(node, "address", "type"), "drive"))
+		return;
+	if (is(ret->controller, "virtio-scsi"))
+		(void)snprintf(ret->serial, sizeof ret->serial, "drive-scsi%u-%u-%u-%u", controller, channel,
+			       (uint8_t)number(of(node, "address", "target")), unit);
+	else if (controller == 0 && is(bus, d->is_q35 ? "sata" : "ide"))
+		(void)snprintf(ret->serial, sizeof ret->serial, "QM%05u",
+			       1 + (d->is_q35 ? 2 * unit : 2 * channel + unit));
+}
+
 static int add_disk(struct domain *d, const xmlNode *node, struct err *e)
 {
 	const char *device = xml_attribute(node, "device"), *name = of(node, "target", "dev");
@@ -120,12 +154,26 @@ static int add_disk(struct domain *d, const xmlNode *node, struct err *e)
 		appliance_note_change(d->appliance, "%s: the read-only disk %.20s becomes writable", m->name, name);
 	disk.is_luks = xml_child(node, "encryption") || xml_child(xml_child(node, "source"), "encryption");
 	text_fit(disk.controller, sizeof disk.controller, controller_of(d, node));
+	read_serial(d, node, &disk);
+	disk.iops = read_limit(node, "iops_sec");
+	disk.bandwidth = read_limit(node, "bytes_sec");
+	if (xml_child(node, "iotune") && !disk.iops && !disk.bandwidth)
+		appliance_leave_out(d->appliance, "%s: the limit of %.20s for one direction", m->name, name);
 	text_fit(disk.id, sizeof disk.id, of(node, "alias", "name"));
 	if (boot_order_of(node) < d->disk_order) {
 		d->disk_order = boot_order_of(node);
 		d->boot_disk = m->n_disks;
 	}
 	return machine_add_disk(m, &disk, e);
+}
+
+/* Returns the higher of the NIC's limits, if both directions have one. */
+static uint64_t read_bandwidth(const xmlNode *nic)
+{
+	uint64_t in = (uint32_t)number(of(xml_child(nic, "bandwidth"), "inbound", "average"));
+	uint64_t out = (uint32_t)number(of(xml_child(nic, "bandwidth"), "outbound", "average"));
+
+	return in && out ? (in > out ? in : out) << 10 : 0;
 }
 
 /* Linux names a NIC after its slot on the root bus of i440fx, and after the bus of its root port on q35. */
@@ -145,6 +193,9 @@ static void add_nic(struct domain *d, const xmlNode *node)
 	nic->pci_slot = !d->is_q35 && bus == 0 ? slot : 0;
 	nic->bus = d->is_q35 && slot == 0 ? bus : 0;
 	nic->vlan = number(of(xml_child(node, "vlan"), "tag", "id"));
+	nic->bandwidth = read_bandwidth(node);
+	if (xml_child(node, "bandwidth") && !nic->bandwidth)
+		appliance_leave_out(d->appliance, "%s: a NIC's limit for one direction", d->machine->name);
 	if (boot_order_of(node) < d->nic_order)
 		d->nic_order = boot_order_of(node);
 	if (xml_child(node, "mtu"))
@@ -157,8 +208,9 @@ static void add_nic(struct domain *d, const xmlNode *node)
 /* Kedge provides its own of these. */
 static bool is_provided(const xmlNode *node)
 {
-	static const char *const names[] = {"emulator", "controller", "console",    "channel", "input", "graphics",
-					    "video",    "audio",      "memballoon", "panic",   "tpm",   "redirdev"};
+	static const char *const names[] = {"emulator", "controller", "console", "channel",    "input",
+					    "graphics", "video",      "audio",   "memballoon", "panic",
+					    "tpm",      "redirdev",   "rng"};
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		if (is((const char *)node->name, names[i]))
@@ -233,6 +285,59 @@ static int read_firmware(struct domain *d, struct err *e)
 	return xml_text(nvram)[0] ? machine_locate_disk(&m->variables, xml_text(nvram), e) : 0;
 }
 
+static void read_smbios(struct domain *d, const xmlNode *system)
+{
+	struct machine *m = d->machine;
+
+	text_fit(m->serial, sizeof m->serial, xml_text(xml_find(system, "entry", "name", "serial")));
+	for (const struct field *f = smbios_kind.fields; f < smbios_kind.fields + smbios_kind.n; f++)
+		machine_set_smbios(d->appliance, m, f->name, xml_text(xml_find(system, "entry", "name", f->name)));
+}
+
+static bool requires_feature(const xmlNode *cpu, const char *name)
+{
+	return is(xml_attribute(xml_find(cpu, "feature", "name", name), "policy"), "require");
+}
+
+/* The definition of a running domain has the host's model in place of host-model. */
+static void read_cpu(struct domain *d)
+{
+	const xmlNode *cpu = xml_child(d->root, "cpu");
+	const char *mode = xml_attribute(cpu, "mode"), *model = xml_text(xml_child(cpu, "model"));
+	struct machine *m = d->machine;
+
+	m->is_nested = requires_feature(cpu, "vmx") || requires_feature(cpu, "svm");
+	if (m->is_nested || (mode[0] && !is(mode, "custom")))
+		return;
+	if (model[0] && !is(model, "qemu64"))
+		machine_set_cpu(d->appliance, m, model);
+	else
+		m->cpu_level = requires_feature(cpu, "avx512f") ? 4 : requires_feature(cpu, "avx2") ? 3 : 2;
+}
+
+static void read_settings(struct domain *d)
+{
+	const xmlNode *tune = xml_child(d->root, "cputune");
+	const char *title = xml_text(xml_child(d->root, "title"));
+	uint64_t period = 0, quota = 0;
+	struct machine *m = d->machine;
+
+	if (strlen(title) < sizeof m->settings.description && !text_mistake(title) && !strpbrk(title, "\n\r\t"))
+		text_fit(m->settings.description, sizeof m->settings.description, title);
+	else
+		appliance_leave_out(d->appliance, "%s: the title", m->name);
+	machine_set_notes(d->appliance, m, xml_text(xml_child(d->root, "description")));
+	machine_set_pins(d->appliance, m, of(d->root, "vcpu", "cpuset"));
+	machine_set_weight(m, number(xml_text(xml_child(tune, "shares"))));
+	if (machine_number(xml_text(xml_child(tune, "quota")), 100, &quota) &&
+	    machine_number(xml_text(xml_child(tune, "period")), 1, &period) && period > 0)
+		m->settings.cpu_percent = quota / period;
+	if (xml_child(tune, "vcpupin"))
+		appliance_leave_out(d->appliance, "%s: the pins of single vCPUs (set qos.cpu-pins)", m->name);
+	m->has_rng = xml_child(d->devices, "rng") != nullptr;
+	xml_mark_all(xml_child(d->devices, "rng"));
+}
+
 static void read_identity(struct domain *d)
 {
 	const xmlNode *system = xml_child(xml_find(d->root, "sysinfo", "type", "smbios"), "system");
@@ -241,9 +346,12 @@ static void read_identity(struct domain *d)
 
 	machine_uuid(xml_text(xml_child(d->root, xml_child(d->root, "hwuuid") ? "hwuuid" : "uuid")), false, m->uuid);
 	if (is(of(d->os, "smbios", "mode"), "sysinfo"))
-		text_fit(m->serial, sizeof m->serial, xml_text(xml_find(system, "entry", "name", "serial")));
-	if (is(of(d->os, "smbios", "mode"), "host") || xml_find(system, "entry", "name", "manufacturer"))
-		appliance_leave_out(d->appliance, "%s: the manufacturer and product in SMBIOS", m->name);
+		read_smbios(d, system);
+	if (is(of(d->os, "smbios", "mode"), "host"))
+		appliance_leave_out(d->appliance, "%s: the host's SMBIOS data (set smbios and bios-serial)", m->name);
+	if (strncmp(of(d->os, "type", "machine"), "pc-", strlen("pc-")) == 0)
+		text_fit(m->type, sizeof m->type, of(d->os, "type", "machine"));
+	m->is_from_qemu = true;
 	m->is_windows = strstr(os, "microsoft.com") || xml_child(xml_child(d->root, "features"), "hyperv");
 	machine_set_age(m, os);
 	m->clock = is(of(d->root, "clock", "offset"), "localtime") || is(of(d->root, "clock", "offset"), "timezone") ||
@@ -262,6 +370,7 @@ static int read_size(struct domain *d, struct err *e)
 	if (!machine_number(vcpu ? vcpus : "1", 1, &m->vcpus) ||
 	    !machine_number(xml_text(memory), unit_of(xml_attribute(memory, "unit")), &m->memory))
 		return err_set(e, PROTO_E_INVALID, "the element memory or vcpu is missing or invalid");
+	m->max_vcpus = number(xml_text(vcpu));
 	m->memory -= m->memory % (1 << 20);
 	m->cores = sockets ? number(xml_text(vcpu)) / sockets : 1; /* libvirt's default is a socket for each */
 	return 0;
@@ -269,7 +378,7 @@ static int read_size(struct domain *d, struct err *e)
 
 static void leave_out_settings(struct domain *d)
 {
-	static const char *const names[] = {"cputune", "numatune", "memoryBacking", "commandline", "launchSecurity"};
+	static const char *const names[] = {"numatune", "memoryBacking", "commandline", "launchSecurity"};
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		if (xml_child(d->root, names[i]))
@@ -299,6 +408,8 @@ static int read_domain(struct domain *d, struct err *e)
 	d->is_q35 = strstr(of(d->os, "type", "machine"), "q35") != NULL;
 	d->machine->has_legacy_virtio = !d->is_q35;
 	read_identity(d);
+	read_cpu(d);
+	read_settings(d);
 	rc = read_size(d, e);
 	if (rc == 0)
 		rc = read_firmware(d, e);

@@ -42,6 +42,15 @@ void appliance_note_change(struct appliance *a, const char *fmt, ...)
 	va_end(ap);
 }
 
+void machine_list_add(struct buf *list, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	add_note(list, fmt, ap);
+	va_end(ap);
+}
+
 void appliance_note_unused(struct appliance *a, const char *owner, const char *key)
 {
 	char text[300];
@@ -216,7 +225,7 @@ void machine_uuid(const char *text, bool swaps, char ret[40])
 	*ret = '\0';
 }
 
-bool machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value)
+bool machine_note_setting(struct appliance *a, struct machine *m, const char *key, const char *value)
 {
 	static const char *const keys[] = {"vhv.enable",   "nestedHVEnabled", "vvtd.enable",        "flags.vvtdEnabled",
 					   "*vbs*enabled", "guestinfo.*data", "guestinfo.ovfEnv",   "SMBIOS.*",
@@ -229,8 +238,9 @@ bool machine_note_setting(struct appliance *a, const struct machine *m, const ch
 			return false;
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		if (fnmatch(keys[i], key, FNM_CASEFOLD) == 0) {
-			appliance_leave_out(a, "%s: the setting '%.60s'%s", m->name, key,
-					    i < 2 ? " (set nested=true)" : "");
+			m->is_nested |= i < 2;
+			if (i >= 2)
+				appliance_leave_out(a, "%s: the setting '%.60s'", m->name, key);
 			return true;
 		}
 	return false;
@@ -242,7 +252,9 @@ static void adapt(struct appliance *a, struct machine *m)
 		appliance_leave_out(a, "%s: the memory size; it gets the minimum of 32 MiB", m->name);
 		m->memory = MEMORY_BYTES_MIN;
 	}
-	if (m->cores && m->vcpus % m->cores != 0) {
+	if (m->max_vcpus <= m->vcpus || m->max_vcpus > VCPUS_MAX)
+		m->max_vcpus = 0;
+	if (m->cores && (m->max_vcpus ? m->max_vcpus : m->vcpus) % m->cores != 0) {
 		appliance_leave_out(a, "%s: the cores per socket, which do not divide the CPUs", m->name);
 		m->cores = 0;
 	}

@@ -4,6 +4,7 @@
 #define KEDGE_CONVERT_MACHINE_H
 
 #include "cli/convert/package.h"
+#include "proto/resource/resource.h"
 
 #define MACHINES_MAX       16
 #define MACHINE_TEXT_BYTES 128
@@ -20,6 +21,9 @@ struct machine_disk {
 	bool is_gzip;
 	uint64_t chunks;                     /* of the file; 0: it is whole, or their number is unknown */
 	char controller[MACHINE_WORD_BYTES]; /* "ide", "sata", "virtio", "virtio-scsi", another name, or "": unknown */
+	char serial[MACHINE_TEXT_BYTES];     /* "": unknown */
+	bool skips_backup, has_large_sectors;
+	uint64_t iops, bandwidth; /* limits per second; 0: none */
 	/* of a QEMU host */
 	bool is_luks;                      /* only its QEMU can read it */
 	char id[MACHINE_WORD_BYTES];       /* of the device */
@@ -35,6 +39,22 @@ struct machine_nic {
 	char model[MACHINE_WORD_BYTES]; /* "": unknown */
 	uint64_t pci_slot, bus;         /* Linux names it ensN or enpNs0; 0: it does not, or this is unknown */
 	uint64_t vlan;
+	uint64_t bandwidth;                                  /* bytes per second; 0: no limit */
+	char address[NET_BYTES_MAX], gateway[NET_BYTES_MAX]; /* from cloud-init; the first has a prefix length */
+};
+
+/* What the guest does not see as hardware. Zero is Kedge's default. */
+struct machine_settings {
+	bool is_protected;
+	uint64_t priority, shutdown_sec;
+	uint64_t cpu_weight, cpu_percent, disk_iops, disk_bandwidth, network_bandwidth;
+	char cpu_pins[MACHINE_WORD_BYTES];
+	char description[DESCRIPTION_BYTES_MAX], notes[LONG_TEXT_BYTES];
+	size_t n_labels;
+	struct named_text labels[LABELS_MAX];
+	bool has_cloud_init;                                      /* the rest is only for such a guest */
+	char user[NAME_BYTES_MAX], ssh_keys[LONG_TEXT_BYTES];     /* one key per line */
+	char dns[MACHINE_TEXT_BYTES], search[MACHINE_TEXT_BYTES]; /* separated by spaces */
 };
 
 struct machine {
@@ -49,6 +69,12 @@ struct machine {
 	unsigned boot_rank;
 	bool is_uefi, has_secure_boot, has_tpm, is_windows;
 	char serial[MACHINE_TEXT_BYTES];
+	struct vm_smbios smbios;
+	char type[MACHINE_WORD_BYTES]; /* QEMU's machine type with its version; "": unknown */
+	uint32_t cpu_level;            /* as vm_cpu_level() */
+	bool is_from_qemu, is_nested, has_rng;
+	uint64_t max_vcpus; /* that can be plugged in; 0: none */
+	struct machine_settings settings;
 	enum { CLOCK_BY_SYSTEM, CLOCK_UTC, CLOCK_LOCAL } clock;
 	enum { GUEST_CURRENT, GUEST_WITHOUT_XHCI, GUEST_WITHOUT_AHCI } age;
 	bool has_usb;
@@ -91,6 +117,32 @@ void machine_choose_hardware(struct appliance *a, struct machine *m);
 const char *machine_devices(const struct machine *m);
 const char *machine_usual_nic(const struct machine *m);
 
+/* settings.c: set a field of smbios_kind, the notes or a label; each lists a value that Kedge cannot have. */
+void machine_set_smbios(struct appliance *a, struct machine *m, const char *field, const char *value);
+void machine_set_notes(struct appliance *a, struct machine *m, const char *text);
+void machine_add_label(struct appliance *a, struct machine *m, const char *name, const char *value);
+/* Set the x86-64 level of QEMU's CPU @model. */
+void machine_set_cpu(struct appliance *a, struct machine *m, const char *model);
+/* Set the CPUs on which the vCPUs run, such as "0-3,8". */
+void machine_set_pins(struct appliance *a, struct machine *m, const char *cpus);
+/* Set the weight from @shares, of which an ordinary VM has 100 under cgroup v2, and 1024 under v1. */
+void machine_set_weight(struct machine *m, uint64_t shares);
+/* Make the limits of the disks and NICs those of the VM, and drop the serial numbers that Kedge cannot have. */
+void machine_choose_settings(struct appliance *a, struct machine *m);
+/* Append @text, in which @escape and two hexadecimal digits stand for a byte, and a terminator. */
+void machine_unescape(const char *text, char escape, struct buf *ret);
+
+#define BOARD_I440FX "Standard PC (i440FX + PIIX, 1996)" /* QEMU's product names */
+#define BOARD_Q35    "Standard PC (Q35 + ICH9, 2009)"
+constexpr uint64_t PRIORITY_OF_ORDER_0 = 200; /* Proxmox VE starts the lowest order first */
+
+/* libvirt_write.c, proxmox_write.c: the definition of @m, whose disks are qcow2 files, and whose variables, if it has
+ * a file, are raw. Each appends to @changes what the guest will find changed, as strings with terminators. */
+void libvirt_write(const struct machine *m, const char *directory, struct buf *ret, struct buf *changes);
+void proxmox_write(const struct machine *m, const char *id, struct buf *ret, struct buf *changes);
+/* Append a string to such a @list. */
+void machine_list_add(struct buf *list, const char *fmt, ...) KEDGE_PRINTF(2, 3);
+
 /* uefi.c: false unless @flash starts with a variable store of UEFI_FLASH_BYTES. */
 #define UEFI_FLASH_BYTES (528u << 10)
 bool uefi_inspect(const struct buf *flash, bool *ret_has_secure_boot);
@@ -123,8 +175,8 @@ int machine_locate_disk(struct machine_disk *disk, const char *location, struct 
  * table, whose first three fields are little-endian to Windows, and to all guests from its hardware version 13: @swaps
  * converts either way. */
 void machine_uuid(const char *text, bool swaps, char ret[40]);
-/* List a VMware setting that changes the guest's behaviour and has no equivalent. False: it is no such setting. */
-bool machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value);
+/* Apply or list a VMware setting that changes the guest's behaviour. False: it is no such setting. */
+bool machine_note_setting(struct appliance *a, struct machine *m, const char *key, const char *value);
 int machine_check(struct appliance *a, struct machine *m, struct err *e);
 /* A decimal number, multiplied by @unit. */
 bool machine_number(const char *text, uint64_t unit, uint64_t *ret);

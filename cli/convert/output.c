@@ -17,6 +17,8 @@ static const struct output_format formats[] = {
 	{".ova", "vmdk", VMDK_OPTIONS, SECTOR_BYTES},
 	{".vmdk", "vmdk", VMDK_OPTIONS, SECTOR_BYTES},
 	{".qcow2", "qcow2", "compat=1.1", SECTOR_BYTES},
+	{".xml", "qcow2", "compat=1.1", SECTOR_BYTES},
+	{".conf", "qcow2", "compat=1.1", SECTOR_BYTES},
 	{".vhdx", "vhdx", "subformat=dynamic", SECTOR_BYTES},
 	{".vhd", "vpc", "subformat=fixed,force_size=on", 1 << 20}, /* as Azure requires */
 };

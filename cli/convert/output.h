@@ -10,7 +10,7 @@ struct output_format {
 	uint64_t alignment;                    /* of the virtual size */
 };
 
-/* By the suffix of @path, or NULL. For ".ova" it is the format of the disks inside. */
+/* By the suffix of @path, or NULL. For ".ova", ".xml" and ".conf" it is the format of the disks. */
 const struct output_format *output_format_of(const char *path);
 
 /* Copy @size bytes from the NBD socket @source into the empty file @file, and set its size. */

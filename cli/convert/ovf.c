@@ -15,7 +15,7 @@
 enum { CPU = 3, MEMORY = 4, IDE = 5, SCSI = 6, ETHERNET = 10, DISK = 17, SATA = 20, USB = 23, DISPLAY = 24 };
 enum { LOGICAL_DISK = 31 }; /* OVF 2's name for a disk */
 
-enum field {
+enum item_field {
 	ID,
 	TYPE,
 	SUBTYPE,
@@ -198,7 +198,7 @@ static int collect_items(struct reader *r, const xmlNode *hardware)
 	return 0;
 }
 
-static uint64_t number_in(const struct item *item, enum field field)
+static uint64_t number_in(const struct item *item, enum item_field field)
 {
 	return strtoull(item->fields[field], NULL, 10);
 }
@@ -463,6 +463,7 @@ static int read_system(struct reader *r, const xmlNode *system)
 	machine_set_name(r->machine, title[0] ? title : xml_attribute(system, "id"));
 	read_platform(r, hardware);
 	read_identity(r, hardware);
+	machine_set_notes(a, r->machine, xml_text(xml_child(xml_child(system, "AnnotationSection"), "Annotation")));
 	rc = collect_items(r, hardware);
 	sort_disks(r);
 	for (size_t i = 0; rc >= 0 && i < r->n_items; i++)

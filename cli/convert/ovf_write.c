@@ -55,7 +55,8 @@ static void write_items(const struct machine *m, struct buf *ret)
 		   "      <Item><rasd:Address>0</rasd:Address><rasd:ElementName>SATA controller</rasd:ElementName>"
 		   "<rasd:InstanceID>%u</rasd:InstanceID><rasd:ResourceSubType>vmware.sata.ahci</rasd:ResourceSubType>"
 		   "<rasd:ResourceType>20</rasd:ResourceType></Item>\n",
-		   (unsigned long long)m->vcpus, (unsigned long long)(m->cores ? m->cores : m->vcpus),
+		   (unsigned long long)m->vcpus,
+		   (unsigned long long)(m->cores && m->vcpus % m->cores == 0 ? m->cores : m->vcpus),
 		   (unsigned long long)(m->memory + (1 << 20) - 1) >> 20, id);
 	for (size_t i = 0; i < m->n_disks; i++)
 		buf_printf(

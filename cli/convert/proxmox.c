@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads the configuration of a Proxmox VE VM, as qm.conf(5) describes it: lines of "key: value", where a value may be a
  * list such as "local:100/a.qcow2,size=8G". The sections that follow hold snapshots and pending changes. */
-#include "cli/convert/machine.h"
+#include "cli/convert/proxmox.h"
 
 #include "base/codec.h"
 
@@ -11,11 +11,9 @@
 #include <string.h>
 #include <strings.h>
 
-#define SETTINGS_MAX   1024
-#define UNITS          32 /* of any kind of device */
-#define FIRST_NIC_SLOT 18
-#define NICS_ON_BUS_0  6
-#define VALUE_BYTES    (2 * PACKAGE_NAME_BYTES)
+#define SETTINGS_MAX 1024
+#define UNITS        32 /* of any kind of device */
+#define VALUE_BYTES  (2 * PACKAGE_NAME_BYTES)
 
 #define ITEMS_MAX 64 /* of a list; further ones count as unused */
 
@@ -28,7 +26,8 @@ struct setting {
 struct conf {
 	struct setting settings[SETTINGS_MAX];
 	size_t n, n_snapshots;
-	bool has_pending, has_description, is_q35;
+	bool has_pending, is_q35;
+	struct buf comment;
 	char property[VALUE_BYTES];
 	struct appliance *appliance;
 	struct machine *machine;
@@ -48,7 +47,8 @@ static int split(char *text, struct conf *c, struct err *e)
 			c->has_pending |= is_pending;
 			c->n_snapshots += !is_pending && !colon;
 		}
-		c->has_description |= is_main && line[0] == '#';
+		if (is_main && line[0] == '#')
+			buf_printf(&c->comment, "%s\n", line + 1);
 		if (!is_main || line[0] == '#' || !colon)
 			continue;
 		if (c->n == SETTINGS_MAX)
@@ -112,6 +112,21 @@ static bool is_true(const char *text)
 	       strcasecmp(text, "true") == 0;
 }
 
+const char *proxmox_get(struct conf *c, const char *key)
+{
+	return get(c, key);
+}
+
+const char *proxmox_item(struct conf *c, const char *list, const char *name, bool is_main)
+{
+	return property(c, list, name, is_main);
+}
+
+bool proxmox_is_true(const char *text)
+{
+	return is_true(text);
+}
+
 /* Such as "32G" or "1.5T". 0: unknown. */
 static uint64_t read_size(const char *text)
 {
@@ -151,10 +166,12 @@ static int add_drive(struct conf *c, const char *bus, const char *key, struct er
 	if (!value[0])
 		return 0;
 	if (strstr(value, "-cloudinit")) {
-		appliance_leave_out(c->appliance,
-				    "%s: the cloud-init drive; create /etc/cloud/cloud-init.disabled in the guest to "
-				    "keep its settings",
-				    c->machine->name);
+		c->machine->settings.has_cloud_init = !c->machine->is_windows && !get(c, "cicustom")[0];
+		if (!c->machine->settings.has_cloud_init)
+			appliance_leave_out(
+				c->appliance,
+				"%s: the cloud-init drive; disable cloud-init in the guest to keep its settings",
+				c->machine->name);
 		return 0;
 	}
 	if (strcmp(property(c, value, "media", false), "cdrom") == 0) {
@@ -168,6 +185,7 @@ static int add_drive(struct conf *c, const char *bus, const char *key, struct er
 	if (is_true(property(c, value, "shared", false)))
 		appliance_leave_out(c->appliance, "%s: any sharing of %s; the VM gets its own copy", c->machine->name,
 				    key);
+	proxmox_read_disk_settings(c, key, c->is_q35, &disk);
 	if (c->is_q35 && strcmp(bus, "ide") == 0) /* that board has only AHCI */
 		bus = "sata";
 	if (strncmp(scsi, "virtio-scsi", strlen("virtio-scsi")) == 0)
@@ -256,7 +274,8 @@ static void add_nic(struct conf *c, unsigned number)
 	if (!nic)
 		return;
 	memcpy(nic->model, model, sizeof model);
-	nic->pci_slot = number < NICS_ON_BUS_0 && !c->is_q35 ? FIRST_NIC_SLOT + number : 0;
+	nic->pci_slot = number < PROXMOX_NICS_ON_BUS_0 && !c->is_q35 ? PROXMOX_FIRST_NIC_SLOT + number : 0;
+	proxmox_read_nic_settings(c, number, m, nic);
 	(void)machine_number(property(c, value, "tag", false), 1, &nic->vlan);
 	if (property(c, value, "mtu", false)[0])
 		appliance_leave_out(c->appliance, "%s: the MTU of %s", m->name, key);
@@ -268,25 +287,36 @@ static void add_nic(struct conf *c, unsigned number)
 
 /* ---- the rest ---- */
 
+/* Returns the item @name of smbios1, which may be in @storage. */
+static const char *read_smbios(struct conf *c, const char *name, struct buf *storage)
+{
+	bool is_encoded = is_true(property(c, get(c, "smbios1"), "base64", false));
+	const char *value = property(c, get(c, "smbios1"), name, false);
+
+	storage->len = 0;
+	if (!is_encoded || !base64_decode(value, strlen(value), storage))
+		return value;
+	buf_append(storage, "", 1);
+	return (const char *)storage->data;
+}
+
 static void read_identity(struct conf *c)
 {
-	const char *smbios = get(c, "smbios1"), *system = get(c, "ostype"), *clock = get(c, "localtime"), *serial;
-	bool is_encoded = is_true(property(c, smbios, "base64", false));
+	const char *smbios = get(c, "smbios1"), *system = get(c, "ostype"), *clock = get(c, "localtime");
+	const char *type = property(c, get(c, "machine"), "type", true);
 	struct machine *m = c->machine;
 	struct buf decoded = {0};
 
+	if (strncmp(type, "pc-", strlen("pc-")) == 0) /* QEMU does not know the suffix +pveN */
+		(void)snprintf(m->type, sizeof m->type, "%.*s", (int)strcspn(type, "+"), type);
+	m->is_from_qemu = true;
 	m->is_windows = system[0] == 'w';
 	machine_set_age(m, system);
 	m->clock = !clock[0] ? CLOCK_BY_SYSTEM : is_true(clock) ? CLOCK_LOCAL : CLOCK_UTC;
 	machine_uuid(property(c, smbios, "uuid", false), false, m->uuid);
-	if (property(c, smbios, "manufacturer", false)[0] || property(c, smbios, "product", false)[0])
-		appliance_leave_out(c->appliance, "%s: the manufacturer and product in smbios1", m->name);
-	serial = property(c, smbios, "serial", false);
-	if (is_encoded && base64_decode(serial, strlen(serial), &decoded)) {
-		buf_append(&decoded, "", 1);
-		serial = (const char *)decoded.data;
-	}
-	text_fit(m->serial, sizeof m->serial, serial);
+	text_fit(m->serial, sizeof m->serial, read_smbios(c, "serial", &decoded));
+	for (const struct field *f = smbios_kind.fields; f < smbios_kind.fields + smbios_kind.n; f++)
+		machine_set_smbios(c->appliance, m, f->name, read_smbios(c, f->name, &decoded));
 	buf_free(&decoded);
 }
 
@@ -303,13 +333,9 @@ static void leave_out_others(struct conf *c)
 		      {"unused[0-9]*", "the detached disk"},
 		      {"args", "the QEMU options in"},
 		      {"hookscript", "the setting"},
-		      {"startup", "the setting"},
-		      {"cpulimit", "the setting"},
-		      {"affinity", "the setting"},
 		      {"hugepages", "the setting"},
 		      {"watchdog", "the device"},
-		      {"ivshmem", "the device"},
-		      {"rng0", "the device"}};
+		      {"ivshmem", "the device"}};
 	struct machine *m = c->machine;
 
 	for (size_t i = 0; i < c->n; i++) {
@@ -347,8 +373,6 @@ static void list_unused_items(struct conf *c, const struct setting *s)
 
 static void list_unused(struct conf *c)
 {
-	if (c->has_description)
-		appliance_note_unused(c->appliance, c->machine->name, "description");
 	for (const struct setting *s = c->settings; s < c->settings + c->n; s++)
 		if (!s->is_read)
 			appliance_note_unused(c->appliance, c->machine->name, s->key);
@@ -379,8 +403,10 @@ static int read_size_of_machine(struct conf *c, struct err *e)
 	    !machine_number(property(c, get_or(c, "memory", "512"), "current", true), 1 << 20, &m->memory))
 		return err_set(e, PROTO_E_INVALID,
 			       "not a valid Proxmox VE configuration: invalid memory, cores or sockets");
-	if (machine_number(get(c, "vcpus"), 1, &plugged) && plugged > 0 && plugged < m->vcpus)
+	if (machine_number(get(c, "vcpus"), 1, &plugged) && plugged > 0 && plugged < m->vcpus) {
+		m->max_vcpus = m->vcpus;
 		m->vcpus = plugged;
+	}
 	return 0;
 }
 
@@ -402,6 +428,8 @@ static int read_machine(struct conf *c, const char *title, struct err *e)
 	read_boot_order(c);
 	for (unsigned i = 0; i < UNITS; i++)
 		add_nic(c, i);
+	buf_append(&c->comment, "", 1);
+	proxmox_read_settings(c, (const char *)c->comment.data, c->appliance, m);
 	leave_out_others(c);
 	list_unused(c);
 	return rc < 0 ? rc : machine_check(c->appliance, m, e);
@@ -417,6 +445,7 @@ int proxmox_parse(char *text, const char *title, struct appliance *ret, struct e
 	ret->n_machines = 1;
 	if (rc == 0)
 		rc = read_machine(c, title, e);
+	buf_free(&c->comment);
 	free(c);
 	return rc;
 }

@@ -243,6 +243,15 @@ static void read_identity(struct vmx *v)
 		m->network_boot = disk && disk < nic ? NETWORK_BOOT_LAST : NETWORK_BOOT_FIRST;
 }
 
+static void read_notes(struct vmx *v)
+{
+	struct buf text = {0};
+
+	machine_unescape(get(v, "", "annotation"), '|', &text);
+	machine_set_notes(v->appliance, v->machine, (const char *)text.data);
+	buf_free(&text);
+}
+
 static int read_machine(struct vmx *v, struct err *e)
 {
 	const char *vcpus = get(v, "", "numvcpus");
@@ -261,6 +270,7 @@ static int read_machine(struct vmx *v, struct err *e)
 	m->has_secure_boot = m->is_uefi && strcasecmp(get(v, "", "uefi.secureBoot.enabled"), "true") == 0;
 	m->has_tpm = is_present(v, "vtpm");
 	read_identity(v);
+	read_notes(v);
 	rc = add_drives(v, e);
 	prefer_original_disk(v);
 	add_nics(v);

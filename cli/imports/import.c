@@ -25,13 +25,13 @@ static int apply_machines(const struct import *im, bool dry_run, struct err *e)
 
 int import_check_cluster(struct import *im, struct err *e)
 {
-	int rc = disk_stream_check_access(&im->args, e);
+	int rc = disk_stream_check_access(&im->args, e), level = rc < 0 ? rc : release_check(&im->args, e);
 
-	if (rc == 0 && release_check(&im->args, e) < 0)
-		rc = e->code;
+	if (level < 0)
+		return level;
 	im->keeps_sectors = true;
-	if (rc == 0)
-		import_choose_hardware(im);
+	import_choose_hardware(im);
+	rc = import_fit_to_cluster(im, level, e);
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
 		const struct machine *m = &im->appliance.machines[i];
 

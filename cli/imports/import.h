@@ -125,6 +125,16 @@ void import_print_sources(const struct import *im, FILE *to);
 void import_print_left_out(const struct import *im, const char *prefix, FILE *to);
 void import_print_json(const struct import *im, bool is_imported);
 
+/* import_settings.c: append @text as a YAML string. */
+void import_quote(const char *text, struct buf *ret);
+/* Append the fields of @m that identify it to its guest, or its other settings, each on a line. */
+void import_write_identity(const struct machine *m, struct buf *ret);
+void import_write_settings(const struct machine *m, struct buf *ret);
+/* Append the static address of @nic, if it has one, to its open flow mapping. */
+void import_write_address(const struct machine *m, const struct machine_nic *nic, struct buf *ret);
+/* Drop or lower what the cluster, which has the feature @level, cannot provide, and list it. */
+int import_fit_to_cluster(struct import *im, int level, struct err *e);
+
 /* import_volume.c: create the resources in @text, which must not exist. */
 int import_apply(const struct import *im, const struct buf *text, bool dry_run, struct err *e);
 /* PROTO_E_EXISTS if the "vm" or "volume" @name exists. */

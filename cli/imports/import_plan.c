@@ -131,22 +131,6 @@ static void write_platform(const struct machine *m, struct buf *ret)
 		buf_printf(ret, "hyperv: true\n");
 }
 
-static void write_identity(const struct machine *m, struct buf *ret)
-{
-	if (m->cores && m->cores < m->vcpus)
-		buf_printf(ret, "sockets: %llu\n", (unsigned long long)(m->vcpus / m->cores));
-	if (m->uuid[0])
-		buf_printf(ret, "bios-uuid: \"%s\"\n", m->uuid);
-	if (m->serial[0]) {
-		buf_printf(ret, "bios-serial: \"");
-		for (const char *c = m->serial; *c; c++)
-			buf_printf(ret, strchr("\"\\", *c) ? "\\%c" : "%c", *c);
-		buf_printf(ret, "\"\n");
-	}
-	if (m->is_uefi && !m->is_windows)
-		buf_printf(ret, "find-loader: true\n");
-}
-
 static void write_nics(const struct import *im, const struct machine *m, struct buf *ret)
 {
 	buf_printf(ret, "networks:");
@@ -160,6 +144,7 @@ static void write_nics(const struct import *im, const struct machine *m, struct 
 			buf_printf(ret, ", pci-slot: %u", (unsigned)m->nics[i].pci_slot);
 		if (m->nics[i].bus)
 			buf_printf(ret, ", slot: %u", (unsigned)m->nics[i].bus);
+		import_write_address(m, &m->nics[i], ret);
 		buf_printf(ret, "%s}", m->nics[i].is_unplugged ? ", unplugged: true" : "");
 	}
 	buf_printf(ret, "%s\n", m->n_nics ? "" : " []");
@@ -176,7 +161,8 @@ static void write_head(const struct machine *m, bool runs, struct buf *ret)
 	buf_printf(ret, "---\nkind: vm\nname: \"%s\"\nrun: %s\nvcpus: %llu\nmemory: %s\n", m->name,
 		   runs ? "true" : "false", (unsigned long long)m->vcpus, size);
 	write_platform(m, ret);
-	write_identity(m, ret);
+	import_write_identity(m, ret);
+	import_write_settings(m, ret);
 }
 
 static void write_disks(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
@@ -192,6 +178,12 @@ static void write_disks(const struct import *im, const struct machine *m, bool u
 		buf_printf(ret, "- {name: disk%zu, size: %s", d->number, size);
 		if (im->args.output && m->disks[i].file[0])
 			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, d->number);
+		if (m->disks[i].serial[0]) {
+			buf_printf(ret, ", serial: ");
+			import_quote(m->disks[i].serial, ret);
+		}
+		if (m->disks[i].skips_backup)
+			buf_printf(ret, ", backup: false");
 		if (im->keeps_sectors)
 			buf_printf(ret, ", small-sectors: true");
 		import_storage_fields(im, m, d, ret);

@@ -27,12 +27,17 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 		"ethernet0.present = \"TRUE\"\nethernet0.address = \"00:50:56:00:00:01\"\nusb.present = \"TRUE\"\n",
 		"bios: ovmf\nboot: order=scsi0;net0\nefidisk0: a:1/e.raw\nmemory: current=64\nsockets: 2\nostype: wxp\n"
 		"scsi0: a:1/a.qcow2,size=1.5G\nide0: /dev/a\nnet0: e1000=BC:24:11:00:00:01,bridge=b,tag=2\n"
-		"smbios1: uuid=5d0c1f5e-7a3b-4c62-9d11-0b6f2e8a4c01,base64=1,serial=U04=\n[PENDING]\n[a]\nvmstate: "
+		"#a%3A\ntags: a;b\nstartup: 1,down=5\ncpu: EPYC\ncpulimit: 0.5\naffinity: 0-1\nide2: a:vm-1-cloudinit\n"
+		"ciuser: a\nsshkeys: ssh-rsa%20A%0A\nipconfig0: ip=10.0.0.2/8\nsata0: "
+		"a:b,serial=a%20b,iops_rd=1,iops_wr=1\n"
+		"smbios1: "
+		"product=QQ==,uuid=5d0c1f5e-7a3b-4c62-9d11-0b6f2e8a4c01,base64=1,serial=U04=\n[PENDING]\n[a]\nvmstate: "
 		"a:b\n",
 		"<domain><name>a</name><memory unit='MB'>99</memory><vcpu current='1'>2</vcpu><cpu><topology "
 		"sockets='2'/>"
 		"</cpu><os firmware='efi'><type machine='q35'>hvm</type><nvram>/a.fd</nvram><boot dev='network'/></os>"
-		"<devices><disk><source file='/a'/><target dev='sda'/><boot order='1'/></disk><controller type='scsi' "
+		"<devices><disk><source file='/a'/><target dev='sda'/><boot order='1'/><serial>a</serial>"
+		"<iotune><total_iops_sec>1</total_iops_sec></iotune></disk><controller type='scsi' "
 		"model='virtio-scsi'/><interface><model type='e1000'/><address "
 		"bus='0x01'/></interface></devices></domain>",
 		"# Disk DescriptorFile\nRW 8 FLAT \"a-flat.vmdk\" 0\nRW 8 ZERO\nRDONLY 8 SPARSE \"a-s001.vmdk\"\n"};
