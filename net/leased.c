@@ -4,6 +4,7 @@
 
 #include "net/internal.h"
 
+#include <errno.h>
 #include <linux/rtnetlink.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -56,4 +57,24 @@ bool net_address_is_leased(const char *address)
 							: find_lease(fd, &at.v6.sin6_addr, sizeof at.v6.sin6_addr);
 	(void)close(fd);
 	return is_leased;
+}
+
+/* Unlike a dump of the addresses, bind() does not wait for a driver. */
+bool net_address_is_gone(const char *address)
+{
+	union {
+		struct sockaddr_storage storage;
+		struct sockaddr any;
+		struct sockaddr_in v4;
+	} at;
+	bool is_gone;
+	int fd;
+
+	if (net_parse_address(address, &at.storage, NULL) < 0 ||
+	    (fd = socket(at.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0)) < 0)
+		return false;
+	at.v4.sin_port = 0; /* IPv6 has its port in the same place */
+	is_gone = bind(fd, &at.any, sizeof at.storage) < 0 && errno == EADDRNOTAVAIL;
+	(void)close(fd);
+	return is_gone;
 }

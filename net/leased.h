@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Detects a node address that comes from DHCP or a router advertisement. */
+ * Detects a node address that comes from DHCP or a router advertisement, or that is gone. */
 #ifndef KEDGE_NET_LEASED_H
 #define KEDGE_NET_LEASED_H
 
@@ -10,5 +10,8 @@
 
 /* [worker] Does this machine have the host of HOST:PORT only for a limited time? False if that is unknown. */
 bool net_address_is_leased(const char *address);
+
+/* [any] Does this machine lack the host of HOST:PORT? False if that is unknown. */
+bool net_address_is_gone(const char *address);
 
 #endif

@@ -2,6 +2,8 @@
  * Words the alert no-quorum. */
 #include "agent/api/alerts/no_quorum.h"
 
+#include "net/leased.h"
+
 #include <string.h>
 
 static const char *describe_guests(struct api *api)
@@ -67,12 +69,51 @@ static void add_only_voter(struct trouble_list *l, const struct store_node *vote
 		 "whatever was written since this node left");
 }
 
+const char *no_quorum_address_remedy(struct api *api)
+{
+	struct store_node own;
+
+	if (net_address_is_gone(api->listen))
+		return "give this machine its address again, or set `listen` in its kedge.conf to the new one and "
+		       "restart kedged";
+	if (net_address_is_all(api->listen) || !store_node(api->store, api->self, &own) ||
+	    strcmp(own.address, api->listen) == 0)
+		return NULL;
+	return "if the other nodes have moved too, run `kedge site readdress OLD NEW` with both subnets, or `kedge "
+	       "node "
+	       "address NODE IP:PORT` for each; otherwise check the route to them";
+}
+
+/* Returns false unless this node's own address explains the missing quorum. `kedge recover` would then do harm. */
+static bool add_own_address(struct trouble_list *l)
+{
+	const char *remedy = no_quorum_address_remedy(l->api);
+	struct store_node own = {0};
+	struct trouble *t;
+
+	if (!remedy)
+		return false;
+	(void)store_node(l->api->store, l->api->self, &own);
+	if (net_address_is_gone(l->api->listen))
+		t = trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "",
+				"no quorum: this machine no longer has the node's address %s: changes are refused%s",
+				l->api->listen, describe_guests(l->api));
+	else
+		t = trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "",
+				"no quorum: this node's address has changed from %s to %s: changes are refused%s",
+				own.address, l->api->listen, describe_guests(l->api));
+	text_fit(t->remedy, sizeof t->remedy, remedy);
+	return true;
+}
+
 void no_quorum_add_alert(struct trouble_list *l)
 {
 	bool is_cut_off = reaches_majority(l->api);
 	struct store_node voter;
 	struct trouble *t;
 
+	if (add_own_address(l))
+		return;
 	if (find_only_voter(l->api, &voter)) {
 		add_only_voter(l, &voter);
 		return;

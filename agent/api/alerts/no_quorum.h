@@ -8,4 +8,7 @@
 /* [loop] */
 void no_quorum_add_alert(struct trouble_list *l);
 
+/* [loop] The remedy if this node's address is gone, or has changed without the cluster's knowledge; otherwise NULL. */
+const char *no_quorum_address_remedy(struct api *api);
+
 #endif

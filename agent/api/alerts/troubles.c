@@ -70,7 +70,9 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	t->at_once = v->status.silent >= SILENT; /* a new leader hears from all within a moment */
 	if (!l->quorum)                          /* removing a node needs a quorum */
 		text_fit(t->remedy, sizeof t->remedy,
-			 "power it on, or check the network and firewalls between the nodes");
+			 no_quorum_address_remedy(api)
+				 ? "it may be running: this node's own address has changed"
+				 : "power it on, or check the network and firewalls between the nodes");
 	if (features_lock_of(api->store, node).may_be_locked) {
 		size_t n = strlen(t->remedy);
 

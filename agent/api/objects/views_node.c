@@ -74,6 +74,7 @@ struct node_row {
 	struct api *api;
 	const struct store_node *node;
 	const struct node_profile_spec *profile;
+	const char *address; /* the record of this node may be older than its kedge.conf */
 	const struct store_unreliable *unreliable;
 	struct node_view view;
 	const char *zone, *sleep, *best_cpu, *guard;
@@ -171,7 +172,7 @@ static const struct result_key node_keys[] = {
 	{"id", RESULT_INTEGER, VIA(node, node)},
 	{"state", RESULT_STRING, FROM(view.state), .values = "up|draining|suspect|down|asleep|waking"},
 	{"role", RESULT_STRING, FROM(view.role), .values = "voter|standby|witness"},
-	{"address", RESULT_STRING, VIA(node, address)},
+	{"address", RESULT_STRING, FROM(address)},
 	{"zone", RESULT_STRING, FROM(zone)},
 	{"labels", RESULT_MAP, .put = put_labels},
 	{"leaving", RESULT_BOOLEAN, VIA(node, leaving)},
@@ -198,6 +199,7 @@ static void put_node(struct api *api, const struct store_node *node, struct resu
 	consensus_view(api->consensus, &raft);
 	view_look_at(api, node, &raft, &r.view);
 	r.zone = r.profile ? r.profile->zone : node->zone;
+	r.address = node->node == api->self && !net_address_is_all(api->listen) ? api->listen : node->address;
 	r.is_leader = raft.leader == node->node;
 	r.vms = store_vms_on(api->store, node->node);
 	r.memory_free = node_memory_free(api->node, node->node, s->info.memory_bytes);

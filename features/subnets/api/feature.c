@@ -7,6 +7,7 @@
 #include "agent/api/vms/networks.h"
 #include "agent/api/vms/subnets.h"
 #include "agent/service/service.h"
+#include "features/subnets/api/readdress.h"
 #include "net/lan/routes.h"
 
 #include <stdio.h>
@@ -233,6 +234,8 @@ static void find_alerts(struct trouble_list *l)
 
 const struct feature subnets_feature[] = {{
 	.state_bytes = sizeof(struct subnets_state),
+	.methods = readdress_methods,
+	.objects.amend = readdress_amend,
 	.alerts = alerts,
 	.find_alerts = find_alerts,
 	.objects.list_subnets = list_subnets,
