@@ -44,6 +44,7 @@ set(KEDGE_FEATURES
   undelete
   templates
   installer
+  summary
   azure
   compose
   web

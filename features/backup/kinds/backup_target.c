@@ -148,6 +148,8 @@ static const struct field fields[] = {
 	 TEXT(key), .is_secret = true, .is_computed = true},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "in the back office"},
+	{"notes", "free-form text of several lines, visible to viewers", LINES(notes), .in_specs = true,
+	 .level = FEATURE_SITE_ROUTINE, .example = "Its key is in the safe."},
 	{"labels", "for filtering lists: kedge backup-target ls --label shop=12", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
 };

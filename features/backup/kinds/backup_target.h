@@ -23,7 +23,7 @@ struct backup_target_spec {
 	char as_of[40];
 	bool rotated;
 	char key[BACKUP_KEY_BYTES_MAX];
-	char description[DESCRIPTION_BYTES_MAX];
+	char description[DESCRIPTION_BYTES_MAX], notes[LONG_TEXT_BYTES];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
 };

@@ -114,6 +114,8 @@ static const struct field fields[] = {
 	 BOOL(auto_failover), .shows_default = true, .preset = "false", .in_specs = true},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "licence key of the till software"},
+	{"notes", "free-form text of several lines, visible to viewers", LINES(notes), .in_specs = true,
+	 .level = FEATURE_SITE_ROUTINE, .example = "The vendor replaces it within a day."},
 	{"labels", "for filtering lists: kedge device ls --label shop=12", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
 };

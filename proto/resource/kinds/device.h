@@ -26,7 +26,7 @@ struct device_spec {
 	bool auto_failover;
 	uint32_t n_nodes;
 	struct device_node nodes[NODES_MAX];
-	char description[DESCRIPTION_BYTES_MAX];
+	char description[DESCRIPTION_BYTES_MAX], notes[LONG_TEXT_BYTES];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
 };

@@ -24,6 +24,8 @@ static const struct field fields[] = {
 	 .in_specs = true, .is_column = true, .example = "{disk: nvme}"},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "back office"},
+	{"notes", "free-form text of several lines, visible to viewers", LINES(notes), .in_specs = true,
+	 .level = FEATURE_SITE_ROUTINE, .example = "The warranty ends in May."},
 	{"links",
 	 "interfaces with direct cables or a second network, in order of preference; they carry the traffic between "
 	 "nodes, and the LAN takes over if they fail",

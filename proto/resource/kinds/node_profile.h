@@ -16,7 +16,7 @@ struct node_profile_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char zone[NAME_BYTES_MAX];
-	char description[DESCRIPTION_BYTES_MAX];
+	char description[DESCRIPTION_BYTES_MAX], notes[LONG_TEXT_BYTES];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
 	uint32_t n_links;
