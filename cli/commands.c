@@ -10,6 +10,7 @@
 #include "cli/objects/job.h"
 #include "cli/cluster/placement.h"
 #include "cli/cluster/power.h"
+#include "cli/vms/password.h"
 #include "cli/vms/screen.h"
 
 #define ALL_HELP "--all prints every value, including internal ones, under its name in the JSON output."
@@ -108,9 +109,9 @@ const struct command core_commands[] = {
 	 "node could run. If the node is in fact running, its VMs run TWICE.",
 	 "--yes --dry-run", 1 | PREVIEWS, command_node_fence_ack},
 	{"node address", "NODE IP:PORT", "give this node the new address of another node",
-	 "Needed only if the addresses of all nodes changed together. Run it on one node, once for each\n"
-	 "other node. A node's own address is `listen` in its kedge.conf. For a witness, it changes the\n"
-	 "address once that has led to a connection, and also accepts NAME:PORT.",
+	 "Needed only if all nodes changed their host numbers together; see kedge site readdress. Run it on one\n"
+	 "node, once for each other node. A node's own address is `listen` in its kedge.conf. For a\n"
+	 "witness, it changes the address once that has led to a connection, and also accepts NAME:PORT.",
 	 "", 2, command_node_address},
 	{"node reboot", "NODE|--all|--cancel [--force] [--deadline 1h] [--no-wait] [--yes] [--dry-run]",
 	 "drain and reboot one node, or all nodes in turn",
@@ -203,19 +204,21 @@ const struct command core_commands[] = {
 	{"vm eject", "NAME [IMAGE] [--dry-run]", "empty a VM's CD-ROM drives, or the one that holds IMAGE",
 	 "The medium is removed even if the guest has locked the drive.", "--dry-run", 2 | MAY_LACK_LAST,
 	 command_vm_eject},
-	{"vm start", "NAME...|--label LABEL [--wait]", "start a VM", "", "--label --wait", 1 | FOR_EACH | WAITS_LAST,
-	 command_vm_start},
+	{"vm start", "NAME...|--label LABEL [--cdrom IMAGE] [--wait]", "start a VM",
+	 "--cdrom boots it once from an ISO image, such as a rescue system. When that reboots or powers off,\n"
+	 "the VM boots from its disk.",
+	 "--label --cdrom --wait", 1 | FOR_EACH | WAITS_LAST, command_vm_start},
 	{"vm stop", "NAME...|--label LABEL [--shutdown-timeout TIME] [--wait] [--dry-run]",
 	 "shut a VM down; it stays stopped",
 	 "Sends an ACPI shutdown. The VM is forced off after its shutdown-timeout, or that of the option.",
 	 "--label --shutdown-timeout --wait --dry-run", 1 | FOR_EACH | WAITS_LAST | PREVIEWS, command_vm_stop},
 	{"vm kill", "NAME...|--label LABEL [--wait] [--dry-run]", "force a VM off; it stays stopped", "",
 	 "--label --wait --dry-run", 1 | FOR_EACH | WAITS_LAST | PREVIEWS, command_vm_kill},
-	{"vm restart", "NAME...|--label LABEL [--hard] [--shutdown-timeout TIME] [--wait] [--dry-run]",
+	{"vm restart", "NAME...|--label LABEL [--hard] [--cdrom IMAGE] [--shutdown-timeout TIME] [--wait] [--dry-run]",
 	 "shut a VM down and start it again",
 	 "--hard forces the VM off instead of sending an ACPI shutdown. With --wait, VMs restart one after\n"
-	 "the other, until one fails to become ready.",
-	 "--label --hard --shutdown-timeout --wait --dry-run", 1 | FOR_EACH | PREVIEWS, command_vm_restart},
+	 "the other, until one fails to become ready. --cdrom is as for kedge vm start.",
+	 "--label --hard --cdrom --shutdown-timeout --wait --dry-run", 1 | FOR_EACH | PREVIEWS, command_vm_restart},
 	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline DURATION] [--no-wait] [--cancel] [--dry-run]",
 	 "migrate a running VM to another node",
 	 "  kedge vm move web --to n2\n"
@@ -240,6 +243,12 @@ const struct command core_commands[] = {
 	 "Looks up the VM's IP address and user, then runs ssh. --timeout limits connecting, not the\n"
 	 "session.",
 	 "--user", MAY_LACK_REST, command_vm_ssh},
+	{"vm password", "NAME [--user NAME] [--ssh-key FILE]", "set a password in a guest, or add an SSH key",
+	 "  kedge vm password web --user root\n"
+	 "  kedge vm password web --ssh-key ~/.ssh/id_ed25519.pub\n"
+	 "The guest needs qemu-guest-agent. The password is read from the terminal or from standard input, and\n"
+	 "Kedge does not store it. The default user is that of the VM's login, or else root or Administrator.",
+	 "--user --ssh-key", 1, command_vm_password},
 	{"vm exec", "NAME [-i|-it] [--user USER] [--service NAME] -- COMMAND...", "run a command in a VM or container",
 	 "  kedge vm exec web -- sh -c 'df -h / | tail -1'\n"
 	 "  kedge vm exec shop-db -it --user postgres -- psql\n"
@@ -306,9 +315,11 @@ const struct command core_commands[] = {
 	 "--pool --replicas --memory --vcpus --force",
 	 1 | MAY_LACK_REST, command_import},
 	{"export", "VM --output FILE [--disk NAME] [--freeze|--crash-consistent] [--force] [--decrypt]",
-	 "write a VM to an OVA, or one disk to an image file",
-	 "  kedge export web --output web.ova\n"
-	 "FILE ends in .ova, .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
+	 "write a VM for libvirt, Proxmox VE or VMware, or one disk to a file",
+	 "  kedge export web --output web.xml\n"
+	 "An .xml for libvirt and an ID.conf for Proxmox VE keep the VM's devices and identity, and get qcow2\n"
+	 "disks next to them. An .ova has SATA and E1000 devices.\n"
+	 "For one disk, FILE ends in .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
 	 "be running: all disks are read as of one instant, for which the guest is frozen as for kedge backup\n"
 	 "run. --disk selects one disk. --force replaces FILE. FILE is never encrypted, so encrypted disks\n"
 	 "require --decrypt.",

@@ -31,6 +31,8 @@ static const struct {
 	{"vm reset", "use kedge vm restart NAME --hard"},
 	{"vm shutdown", "use kedge vm stop NAME"},
 	{"vm destroy", "kedge vm kill NAME forces a VM off; kedge vm rm NAME deletes it"},
+	{"vm passwd", "use kedge vm password NAME"},
+	{"vm rescue", "use kedge vm restart NAME --cdrom IMAGE"},
 	{"vm info", "use kedge vm show NAME"},
 	{"vm status", "use kedge vm show NAME"},
 	{"maintenance ls", "use kedge maintenance-window ls"},
@@ -195,6 +197,21 @@ static void consider(struct match *best, const char *typed, const char *spelling
 		*best = (struct match){name, d};
 }
 
+/* Whether @c can delete or overwrite data, or interrupt a guest. A guess must not lead there. */
+static bool is_destructive(const struct command *c)
+{
+	static const char verbs[] =
+		" abandon abandon-restore adopt cancel decrypt delete detach discard-kept drain eject "
+		"erase fail failback failover fence-ack force handover isolate kill prune reboot "
+		"rebuild recover remove reset reset-totp restart revert revoke rm rollback rotate-ca "
+		"shutdown sleep stop take-back unexport ";
+	const char *last = strrchr(c->words, ' ');
+	char verb[WORDS_BYTES];
+
+	(void)snprintf(verb, sizeof verb, " %s ", last ? last + 1 : c->words);
+	return (c->n_words & ERASES) || strstr(verbs, verb);
+}
+
 static const char *closest_command(const char *first, const char *second, const char *both)
 {
 	struct match best = {0};
@@ -202,11 +219,13 @@ static const char *closest_command(const char *first, const char *second, const 
 
 	(void)snprintf(swapped, sizeof swapped, "%.30s %.30s", second, first);
 	for (const struct command *c = commands; c < commands + n_commands; c++) {
+		if (is_destructive(c))
+			continue;
 		consider(&best, strchr(c->words, ' ') ? both : first, c->words, c->words);
 		consider(&best, swapped, c->words, c->words);
 	}
 	for (const struct command *c = commands; c < commands + n_commands && !help_is_group(first); c++)
-		if (strncmp(c->words, "vm ", 3) == 0) /* "kedge start web" */
+		if (strncmp(c->words, "vm ", 3) == 0 && !is_destructive(c)) /* "kedge start web" */
 			consider(&best, first, c->words + 3, c->words);
 	return best.name;
 }

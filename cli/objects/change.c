@@ -66,9 +66,33 @@ static int wait_beyond(const struct args *args, const char *kind, const char *na
 	return rc;
 }
 
+static int boot_once(const struct args *args, bool may_restart, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct arg timeout = ARG_ALL(NULL);
+	int rc = shutdown_parse_timeout(args, &timeout, e);
+
+	if (rc == 0 && args->n_cdroms > 1)
+		rc = err_set(e, PROTO_E_INVALID, "--cdrom can be given once; kedge vm insert adds another image");
+	if (rc == 0)
+		rc = ask_call(args, ASK_CHANGE, "vm.boot",
+			      ARGS(ARG_STR("name", args->words[0]), ARG_STR("cdrom", args->cdroms[0]),
+				   ARG_BOOL("restart", may_restart), ARG_BOOL("hard", args->hard), timeout),
+			      &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("vm %s: boots once from %s; to see it: kedge ui, or kedge vm screen %s\n", args->words[0],
+			     args->cdroms[0], args->words[0]);
+	print_admission_warning(args, answer.result);
+	rpc_free(&answer);
+	(void)fflush(stdout);
+	return rc == 0 && args->wait ? wait_until_so(args, "vm", args->words[0], e) : rc;
+}
+
 int command_vm_start(const struct args *args, struct err *e)
 {
-	return change_named(args, "vm.start", "start requested", e);
+	return args->n_cdroms > 0 ? boot_once(args, false, e) : change_named(args, "vm.start", "start requested", e);
 }
 
 int command_vm_stop(const struct args *args, struct err *e)
@@ -90,10 +114,13 @@ int command_vm_restart(const struct args *args, struct err *e)
 
 	rpc_free(&answer);
 	if (rc == 0)
-		rc = change_named(args, "vm.restart", "restart requested", e);
+		rc = args->n_cdroms > 0 ? boot_once(args, true, e)
+					: change_named(args, "vm.restart", "restart requested", e);
 	if (rc == 0 && args->wait)
 		rc = wait_beyond(args, "vm", name, generation, e);
-	return rc == 0 && args->wait ? wait_until_ready(args, "vm", name, e) : rc;
+	if (rc < 0 || !args->wait) /* a rescue system would not pass the VM's health check */
+		return rc;
+	return args->n_cdroms > 0 ? wait_until_so(args, "vm", name, e) : wait_until_ready(args, "vm", name, e);
 }
 
 static int plan_deletion(const struct args *args, const char *kind, struct err *e)

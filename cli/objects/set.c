@@ -91,12 +91,22 @@ static int put(json_t *object, const char *key, const char *value, bool is_yaml,
 		       : err_set(e, PROTO_E_INVALID, "the parent of '%s' is not a mapping", key);
 }
 
+/* Replaces each item of @list that is only a name by the mapping that it stands for. */
+static void expand_items(const struct field *f, json_t *list)
+{
+	for (size_t i = 0; f->by_name && i < json_array_size(list); i++)
+		if (json_is_string(json_array_get(list, i)))
+			(void)json_array_set_new(list, i,
+						 json_pack("{s:O}", f->of->fields[0].name, json_array_get(list, i)));
+}
+
 /* The item whose first field is @selector, else the item at that index. */
-static json_t *find_item(const struct field *f, const json_t *list, const char *selector)
+static json_t *find_item(const struct field *f, json_t *list, const char *selector)
 {
 	char *end;
 	size_t index = strtoul(selector, &end, 10);
 
+	expand_items(f, list);
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const char *name = json_string_value(json_object_get(json_array_get(list, i), f->of->fields[0].name));
 
@@ -118,6 +128,8 @@ static json_t *descend(const struct field *f, json_t *object, char **path)
 {
 	if (f->by_key && !json_is_array(json_object_get(object, f->name)))
 		return mapping_in(mapping_in(object, f->name), strsep(path, "."));
+	if (f == kind_field(&vm_kind, "networks") && !json_object_get(object, f->name)) /* only a new VM omits them */
+		(void)json_object_set_new(object, f->name, json_pack("[s]", "lan"));
 	if (f->type == FIELD_LIST)
 		return find_item(f, json_object_get(object, f->name), strsep(path, "."));
 	if (f->type != FIELD_GROUP && f->type != FIELD_MAP)
@@ -157,6 +169,8 @@ static int put_field(json_t *object, const struct field *f, const char *value, s
 	struct buf text = {0};
 	int rc = 0;
 
+	if (f->stays && f->type == FIELD_TEXT && !f->is_secret && !value[0]) /* if omitted, it would keep its value */
+		return json_object_set_new(object, f->name, json_string(""));
 	if ((f->is_secret || f->type == FIELD_LINES) && strcmp(value, "-") == 0)
 		rc = read_value(f, &text, e);
 	else

@@ -117,7 +117,7 @@ static bool is_one_of(const char *name, const char *names)
 static bool is_shown(const char *name, const struct msgpack_object *value)
 {
 	static const char internal[] =
-		" id settled generation mac macs kernel_digest initrd_digest next_start epoch led "
+		" id settled generation mac macs disk_serials kernel_digest initrd_digest next_start epoch led "
 		"served applied silent_us attachments ";
 	static const char if_set[] = " program_ended deleting fails leaving engine_unsound detaching filling "
 				     "undecided_blocks unreadable_blocks repaired_blocks ";

@@ -3,7 +3,7 @@
 #include "cli/command.h"
 
 #include "cli/client/follow.h"
-#include "cli/arguments/input.h"
+#include "cli/vms/password.h"
 #include "cli/objects/set.h"
 #include "cli/arguments/size.h"
 #include "proto/resource/presets.h"
@@ -17,7 +17,6 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#define KEY_BYTES  8192
 #define LOOK_EVERY (300 * USEC_PER_MS)
 #define ANSWER_MAX (180 * USEC_PER_SEC)
 
@@ -67,39 +66,17 @@ static void add_text(const char *text, size_t n, struct buf *ret)
 	buf_printf(ret, "\"");
 }
 
-/* Every line of the file that is a key. */
 static int add_keys(const char *path, struct buf *ret, struct err *e)
 {
-	struct buf text = {0};
-	char *save = NULL;
-	size_t n = 0;
-	int rc = 0;
+	struct buf keys = {0};
+	int rc = ssh_keys_read(path, &keys, e);
 
-	if (input_read_file(path, KEY_BYTES, &text, e) < 0) {
-		buf_free(&text);
-		return PROTO_E_INVALID;
+	for (size_t at = 0; at < keys.len; at += strlen((char *)keys.data + at) + 1) {
+		buf_printf(ret, at ? ", " : "");
+		add_text((char *)keys.data + at, strlen((char *)keys.data + at), ret);
 	}
-	buf_append(&text, "", 1);
-	if (strstr((char *)text.data, "PRIVATE KEY")) {
-		buf_free(&text);
-		return err_set(e, PROTO_E_INVALID, "%s is a private key: specify the public key (.pub)", path);
-	}
-	for (char *next = strtok_r((char *)text.data, "\r\n", &save); next && rc == 0;
-	     next = strtok_r(NULL, "\r\n", &save)) {
-		const char *line = text_line(next);
-
-		if (line[0] == '#' || line[0] == '\0')
-			continue;
-		buf_printf(ret, n++ ? ", " : "");
-		add_text(line, strlen(line), ret);
-		if (!ssh_key_is_valid(line))
-			rc = err_set(e, PROTO_E_INVALID,
-				     "%s contains an invalid or truncated SSH public key: expected a file such as "
-				     "~/.ssh/id_ed25519.pub",
-				     path);
-	}
-	buf_free(&text);
-	return rc < 0 || n > 0 ? rc : err_set(e, PROTO_E_INVALID, "%s contains no SSH public key", path);
+	buf_free(&keys);
+	return rc;
 }
 
 #define YAML_LINE(field, value) field ": " value "\n"

@@ -9,6 +9,16 @@
 
 #define USER_USUAL "admin" /* as the table of fields says */
 
+/* Finds the first address in the definition of @vm, for a guest that has not sent anything yet. */
+static void find_configured(const struct msgpack_object *vm, char *ret, size_t size)
+{
+	const struct msgpack_object *nics = unpack_key(vm, "networks");
+
+	for (size_t i = 0; !ret[0] && i < unpack_count(nics); i++)
+		if (!flag_of(unpack_at(nics, i), "unplugged"))
+			(void)text_of(unpack_at(nics, i), "address", ret, size);
+}
+
 /* @ret_alias: under which the host's key is kept. Another VM of that name has another key, and the address may change.
  */
 static int find(const struct args *args, char *ret_to, size_t size, char *ret_alias, size_t alias_size, struct err *e)
@@ -24,6 +34,8 @@ static int find(const struct args *args, char *ret_to, size_t size, char *ret_al
 	(void)text_of(unpack_key(vm, "login"), "user", user, sizeof user);
 	if (user[0] == '\0' && unpack_is_map(unpack_key(vm, "login")))
 		(void)snprintf(user, sizeof user, "%s", USER_USUAL);
+	if (strcmp(state, "running") == 0)
+		find_configured(vm, at, sizeof at);
 	at[strcspn(at, ",")] = '\0'; /* the first of several */
 	(void)snprintf(ret_to, size, "%s%s%s", args->user ? args->user : user, args->user || user[0] ? "@" : "", at);
 	(void)snprintf(ret_alias, alias_size, "HostKeyAlias=kedge-%s-%.8s", args->words[0],

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a VM. */
-#include "base/features.h"
 #include "proto/resource/presets.h"
 #include "proto/resource/table.h"
 

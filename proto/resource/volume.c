@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a volume, and of a VM's disk, which is one too. */
-#include "base/features.h"
 #include "proto/resource/table.h"
 
 #define S struct volume_spec

@@ -3,7 +3,6 @@
  * nodes fetch it, and it cannot be removed. */
 #include "store/vms/boot_once.h"
 
-#include "base/features.h"
 #include "store/internal.h"
 
 #define F(field) MESSAGE_FIELD(struct command_vm_boot, STR, field)

@@ -4,7 +4,6 @@
 
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/apply/apply_volume.h"
-#include "base/features.h"
 #include "store/volumes/volume_tuning.h"
 
 #include <string.h>

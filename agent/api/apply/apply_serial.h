@@ -7,7 +7,6 @@
 #define KEDGE_API_APPLY_SERIAL_H
 
 #include "agent/api/requests/methods.h"
-#include "store/vms/devices.h"
 
 /* Whether the key `serial` of @disk is a derived one that a restore keeps. */
 bool apply_serial_is_derived(struct api *api, const struct msgpack_object *disk);

@@ -6,7 +6,7 @@
 #include "agent/api/apply/apply_serial.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/vms/hotplug.h"
-#include "agent/image/network_config.h"
+#include "agent/image/image.h"
 
 #include "proto/resource/resource.h"
 #include "store/database/unreadable.h"

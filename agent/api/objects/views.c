@@ -13,6 +13,7 @@
 #include "agent/api/requests/scope.h"
 #include "agent/api/vms/rescue.h"
 #include "agent/api/vms/shutdown.h"
+#include "store/volumes/volume_tuning.h"
 #include "agent/api/apply/spec.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/api/objects/vm_nics.h"
@@ -90,6 +91,18 @@ static const struct result_key definition_keys[] = {
 static const struct result definition_result = {"VmDefinition", definition_keys};
 
 /* Only a client that asks for a brief status gets no definition, so these keys are not optional. */
+static void put_serials(const void *row, struct result_out *out)
+{
+	const struct shown_vm *s = row;
+	struct disk_name names[VM_DISKS_MAX];
+	size_t n;
+	const struct store_volume *disks = node_disks(s->api->node, s->vm, &n);
+
+	n = store_guest_serials(s->api->store, disks, n, names);
+	for (size_t i = 0; i < n; i++)
+		result_put_text(out, names[i].serial);
+}
+
 static void put_definition(const void *row, struct result_out *out)
 {
 	static struct store_vm blank; /* not const, which would store its zeroes in the program */
@@ -136,6 +149,8 @@ static const struct result_key vm_status_keys[] = {
 	{"", RESULT_KEYS, .put = put_definition, .of = &definition_result},
 	{"macs", RESULT_STRING | AS_LIST, .put = vm_nics_put_macs, WHEN(is_detailed),
 	 .help = "of all NICs; not in lists"},
+	{"disk_serials", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_serials, WHEN(is_detailed),
+	 .help = "of its disks, as the guest sees them; not in lists"},
 	{"", RESULT_KEYS, .put = shutdown_put, WHEN(is_detailed), .of = &shutdown_result},
 	{"unmounted_volumes", RESULT_STRING | OR_ABSENT, .put = declared_put_unmounted, WHEN(is_detailed),
 	 .help = "paths that a container's image declares, and that have no disk; not in lists"},

@@ -63,6 +63,14 @@ static void vm_restart(const struct call *c)
 		   has_flag(c->params, "hard") ? "forced off" : "shut down");
 }
 
+static void vm_boot(const struct call *c)
+{
+	const struct store_vm *vm = node_find_vm(c->api->node, c->name);
+
+	if (vm && vm->owner)
+		vm_restart(c);
+}
+
 static void vm_cancel_move(const struct call *c)
 {
 	effect_add(c->effects, EFFECT_STOP, "migration", c->name, "is cancelled");
@@ -369,6 +377,7 @@ void dry_run_describe(struct api *api, const char *name, const struct msgpack_ob
 		{"token.create", token_create},
 		{"vm.cancel_move", vm_cancel_move},
 		{"vm.kill", vm_kill},
+		{"vm.boot", vm_boot},
 		{"vm.restart", vm_restart},
 		{"vm.stop", vm_stop},
 		{"volume.force", volume_force},

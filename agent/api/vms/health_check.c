@@ -5,6 +5,7 @@
 #include "agent/api/apply/declared_volumes.h"
 #include "agent/api/apply/spec.h"
 #include "agent/node/node.h"
+#include "store/vms/boot_once.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -70,14 +71,16 @@ static void use_image_check(struct store *store, const char *vm, const struct vm
 	ret->failures = strcmp(c->healthcheck, "restart") == 0 ? IMAGE_FAILURES : 0;
 }
 
-/* An isolated guest would fail its check, and a restart would destroy the evidence in its memory. */
+/* An isolated guest would fail its check, and a restart would destroy the evidence in its memory. A
+ * rescue system would fail it too. */
 void health_check_of(struct store *store, const char *vm, struct health_check *ret)
 {
 	struct vm_spec spec;
 	const struct vm_check *check = &spec.ha.check;
+	bool is_exempt = store_is_isolated(store, vm) || store_boot_once(store, vm).has_begun;
 
 	spec_of_vm(store, vm, &spec);
-	*ret = (struct health_check){.type = store_is_isolated(store, vm) ? HEALTH_NONE : type_of(check),
+	*ret = (struct health_check){.type = is_exempt ? HEALTH_NONE : type_of(check),
 				     .port = check->port ? (uint16_t)check->port : HTTP_PORT,
 				     .interval = check->interval,
 				     .timeout = check->timeout,
@@ -85,7 +88,7 @@ void health_check_of(struct store *store, const char *vm, struct health_check *r
 				     .failures = check->failures};
 	memcpy(ret->host, check->host, sizeof ret->host);
 	(void)snprintf(ret->path, sizeof ret->path, "%s", check->path[0] ? check->path : "/");
-	if (spec.container.image[0] && !check->type[0] && !store_is_isolated(store, vm))
+	if (spec.container.image[0] && !check->type[0] && !is_exempt)
 		use_image_check(store, vm, &spec.container, ret);
 	if (container_is_in_repair(&spec.container)) { /* nothing serves, and nothing must restart it */
 		ret->type = HEALTH_IMAGE;

@@ -16,8 +16,7 @@
 #include "agent/api/vms/shutdown.h"
 #include "agent/api/vms/system_disk.h"
 #include "base/codec.h"
-#include "base/features.h"
-#include "proto/resource/cloud_init.h"
+#include "proto/resource/resource.h"
 #include "store/vms/boot_once.h"
 
 #include <jansson.h>

@@ -7,7 +7,6 @@
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
 #include "store/store.h"
-#include "store/vms/devices.h"
 
 /* [any] In words, what of its definition a running VM does not have; "" when it has all. @args: the arguments of its
  * QEMU, each with a zero behind it. They say what it has whoever started it, and after an upgrade too. @lacks_cards:

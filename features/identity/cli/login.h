@@ -3,6 +3,7 @@
 #ifndef KEDGE_CLI_LOGIN_H
 #define KEDGE_CLI_LOGIN_H
 
+#include "cli/arguments/prompt.h"
 #include "cli/command.h"
 
 #include <stdio.h>
@@ -61,10 +62,6 @@ void login_server_add(struct login_server *s, const char *address);
 
 /* A string member, or "". */
 const char *login_text(const struct json_t *object, const char *key);
-
-/* user.c: read one line from standard input. A terminal shows @prompt, and echoes the line unless @is_secret. */
-#define PASSWORD_LINE_BYTES 1100 /* more than the server accepts, so that it refuses a truncated line */
-void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES]);
 
 /* Is @name PROVIDER/USER or a SID? */
 bool user_is_in_directory(const char *name);

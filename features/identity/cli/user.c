@@ -5,16 +5,12 @@
 #include "cli/arguments/input.h"
 #include "cli/arguments/size.h"
 
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <termios.h>
 #include <unistd.h>
 
 #define HTTP_START_TIME (30 * USEC_PER_SEC)
 #define HTTP_POLL_EVERY (50 * USEC_PER_MS)
-
-static struct termios saved_terminal;
 
 static int look_at_http(struct follow *f, struct err *)
 {
@@ -69,51 +65,13 @@ int command_user_token(const struct args *args, struct err *e)
 	return rc;
 }
 
-static void restore_and_exit(int number)
-{
-	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
-	_exit(128 + number);
-}
-
-void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES])
-{
-	struct termios mode;
-
-	if (tcgetattr(STDIN_FILENO, &saved_terminal) < 0) {
-		(void)input_read_line(ret, PASSWORD_LINE_BYTES);
-		return;
-	}
-	mode = saved_terminal;
-	if (is_secret)
-		mode.c_lflag = (mode.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
-	deadline_disarm();
-	(void)signal(SIGINT, restore_and_exit);
-	(void)tcsetattr(STDIN_FILENO, TCSANOW, &mode);
-	(void)fputs(prompt, stderr);
-	(void)input_read_line(ret, PASSWORD_LINE_BYTES);
-	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
-	(void)signal(SIGINT, SIG_DFL);
-	deadline_restart();
-}
-
-static int prompt_twice(char ret[PASSWORD_LINE_BYTES], struct err *e)
-{
-	char again[PASSWORD_LINE_BYTES];
-
-	user_prompt("New password: ", true, ret);
-	user_prompt("Repeat it: ", true, again);
-	return strcmp(ret, again) == 0 ? 0 : err_set(e, PROTO_E_INVALID, "the passwords differ; nothing was changed");
-}
-
 int command_user_password(const struct args *args, struct err *e)
 {
 	char password[PASSWORD_LINE_BYTES], role[16];
 	struct rpc_answer answer = {0};
 	int rc;
 
-	if (!isatty(STDIN_FILENO))
-		(void)input_read_line(password, PASSWORD_LINE_BYTES);
-	else if (prompt_twice(password, e) < 0)
+	if (prompt_new_password(password, e) < 0)
 		return e->code;
 	rc = ask_call(args, ASK_CHANGE, "user.password",
 		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("role", args->role), ARG_STR("password", password)),

@@ -24,6 +24,7 @@ READS = """
     compliance report, compliance vulnerabilities, diff, encryption status, events, explain, failovers, fleet plan,
     fleet status, get, history, image catalog, key-provider test, list, manual, metrics, node devices,
     node hardware, node logs, node versions, notify test, schema, simulate fail, site power-status, site vms,
+    site summary,
     status, support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait,
     volume wait-sync,
     availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
@@ -37,7 +38,7 @@ ADD_OR_START = """
     vm start, volume attach, volume export"""
 KEEP_GUESTS_AND_DATA = "balance, encryption rewrap, timing set, usage, user enrol-totp, user password, user unlock"
 REMOVE_ONLY_THEIR_OWN = "backup drill, fleet offer, rehearsal run, selftest, stack drill"
-ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh, stack exec, stack run"
+ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm password, vm screen, vm ssh, stack exec, stack run"
 HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,
                                        ACT_INSIDE_THE_GUEST) for name in names.split(",")}
 WEB = stand_ins.vm("web", run=False, disks=[stand_ins.disk("root", replicas=1)])

@@ -15,7 +15,8 @@ EXEMPT = {
     "It changes nothing": """image.have node.logs recovery.plan site.rebuild_plan backup.files backup.fetch
                              fleet-link.read""",
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
-                                node.selftest node.start_selftest vm.repair balance.apply vm.reach stack.drill""",
+                                node.selftest node.start_selftest vm.repair balance.apply vm.reach stack.drill
+                                vm.boot vm.password""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
                                       fleet-site.token fleet-site.resume fleet-rollout.approve fleet-rollout.retry
                                       fleet.revoke fleet.cancel_revocation
@@ -23,7 +24,7 @@ EXEMPT = {
     "It needs a spare disk": "node.create_pool node.mount_pool",
     "It powers a machine off or on": "node.reboot node.shutdown site.reboot site.cancel_reboot node.sleep node.wake",
     "It changes the members, which the conditions do": """node.remove node.evacuate node.address token.seed
-                                                          timing.set""",
+                                                          timing.set site.readdress""",
     "It repairs damage that no condition has": """volume.force volume.unlock node.fence_ack node.discard_kept
                                                   node.clear_disk_errors pool.import recovery.run recovery.skip
                                                   backup.release backup.adopt node.abandon cert.pin site.rebuild

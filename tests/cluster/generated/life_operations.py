@@ -246,7 +246,8 @@ def resize(a):
 
 @operation(2)
 def change_hardware(a):
-    a.kedge("vm", "set", a.vm(), a.random.choice(["hardware=3", "hardware=5", "cpu=host", "cpu=baseline"]))
+    a.kedge("vm", "set", a.vm(), a.random.choice(["hardware=3", "hardware=5", "cpu=host", "cpu=baseline",
+                                                  "smbios.product=a", "smbios.product=b"]))
 
 
 @operation(2)

@@ -39,7 +39,7 @@ COLLECTIONS = {"node": "nodes", "to": "nodes", "fail": "nodes", "vm": "vms", "ta
 # These can take the site out of service, so they come last.
 DISRUPTIVE = re.compile(r"node|site\.|cert|timing|encryption|cluster|web-server|recover")
 # They need a peer that this site lacks, for which 503 with the symbol `unreachable` is the documented response.
-NEEDS_A_PEER = {"vm.agent", "fleet-link.read"}
+NEEDS_A_PEER = {"vm.agent", "vm.password", "fleet-link.read"}
 CA_ROTATION = re.compile(r"rotate.ca")
 TIMEOUT_S = 60
 

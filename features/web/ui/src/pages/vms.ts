@@ -137,6 +137,11 @@ function forcedOffNote(kind: Kind, vm: Vm): Child {
     'Check that it reacts to the power button, or raise its shutdown timeout under Options.');
 }
 
+function bootNote(kind: Kind, vm: Vm): Child {
+  const image = !vm.deleting && resource(kind, vm.name).data?.status.boot_image;
+  return !!image && note('busy', `The VM boots once from the image ${image}. Restart it to boot from its disk.`);
+}
+
 function isConsoleTab(tab: string): boolean {
   return canWrite('vm') && CONSOLES.some(([other]) => other === tab);
 }
@@ -201,6 +206,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
         }),
         alertsAbout('vm', name, status) || (!hasRecovered(vm, status) && vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vmReason(vm)}`))),
         !tab && forcedOffNote(kind, vm),
+        !tab && bootNote(kind, vm),
         !tab && limitNotes(vm),
         migrationProgress(vm),
         standbyNote(vm),

@@ -12,12 +12,12 @@ import { href, pageOf } from '../route';
 import { hasRole, state } from '../state';
 import { Vm } from '../types';
 import { changeButton, icon } from '../widgets';
-import { label, makeTemplate, rename, volumesOf } from './operations';
+import { bootOnce, label, makeTemplate, rename, setLogin, volumesOf } from './operations';
 import { remove } from './removal';
 
 const POWER = ['stop', 'restart', 'kill'];
 const LAST = ['isolate', 'reconnect'];
-const ELSEWHERE = ['start', 'rename', ...POWER, ...LAST];
+const ELSEWHERE = ['start', 'rename', 'boot', 'password', ...POWER, ...LAST];
 
 function buttons(vms: Vm[], methods: string[]): Child[] {
   return methods.flatMap(method => actionButtons('vm', vms, method));
@@ -48,7 +48,7 @@ export function consoleTab({ container }: Vm): string {
 }
 
 export function vmActions(vm: Vm, showsConsole: boolean): Child {
-  const { name, deleting } = vm, hasDisks = !deleting && volumesOf(vm).length > 0;
+  const { name, deleting } = vm, hasDisks = !deleting && volumesOf(vm).length > 0, isGuest = !deleting && !vm.container?.image;
   return [
     vm.state !== 'stopped' && canWrite('vm') && !showsConsole && h('a.button.primary', { href: pageOf('vm', name, consoleTab(vm)) }, icon('vms'), 'Console'),
     state.session?.consoles?.includes(name) && h('a.button', { href: href('granted', name) }, 'Console and power'),
@@ -57,7 +57,9 @@ export function vmActions(vm: Vm, showsConsole: boolean): Child {
       offer('Clone', hasDisks, () => clone(name)), offer('Make a template', hasDisks && !vm.container?.image, () => makeTemplate(vm)),
       offer('Grant console', !deleting && hasRole('admin'),
         () => loadLibrary().then(all => all.grantConsole(name), error => toast(messageOf(error), true))),
-      offer('Rename', !deleting && actionNames('vm').includes('rename'), () => rename(vm))]),
+      offer('Rename', !deleting && actionNames('vm').includes('rename'), () => rename(vm))], [
+      offer('Reset a login', isGuest && vm.state === 'running' && actionNames('vm').includes('password'), () => setLogin(vm)),
+      offer('Boot from an ISO', isGuest && actionNames('vm').includes('boot'), () => bootOnce(vm))]),
   ];
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The dialogs that rename a VM, make an image of its disk, and label several VMs.
+// The dialogs that rename a VM, get back into it, make an image of its disk, and label several VMs.
 import { save, Subject, subjectOf } from '../amend';
 import { call, path, rpc } from '../api';
 import { vmNamed } from '../backup/data';
@@ -17,6 +17,7 @@ import { invalidate, kindNamed, state } from '../state';
 import { Doc, Resource, Vm, Volume } from '../types';
 
 const SET = 'Add or change a label', REMOVE = 'Remove a label';
+const PASSWORD = 'Set the password', KEY = 'Add an SSH key';
 
 /** Without those that an owner has attached: they are neither copied nor erased with the VM. */
 export function volumesOf({ name }: Vm): Volume[] {
@@ -43,6 +44,41 @@ export function rename({ name }: Vm): void {
       invalidate();
       toast(`Renamed ${name} to ${to}`);
       go(pageOf('vm', String(to)));
+    },
+  });
+}
+
+export function bootOnce({ name }: Vm): void {
+  const isRunning = (): boolean => vmNamed(name)?.state !== 'stopped';
+  askFor({
+    title: `Boot ${name} from an ISO`, about: ['vm', name], confirm: () => isRunning() ? 'Restart' : 'Start', required: ['cdrom'],
+    text: () => h('p', {}, isRunning() && 'The guest shuts down first. ',
+      'The VM boots once from the image, such as a rescue system. When that reboots or powers off, the VM boots from its disk.'),
+    fields: () => ({
+      cdrom: { title: 'Image', 'x-kedge-refers-to': 'image' },
+      hard: isRunning() && { title: 'Force off', type: 'boolean', description: 'for a guest that does not respond' },
+    }),
+    submit: async ({ cdrom, hard }) => {
+      await rpc('vm.boot', { name, cdrom, restart: isRunning(), hard: String(hard) === 'true' });
+      invalidate();
+      go(pageOf('vm', name, 'screen'));
+    },
+  });
+}
+
+export function setLogin({ name }: Vm): void {
+  askFor({
+    title: `Reset a login of ${name}`, about: ['vm', name], confirm: 'Apply', required: ['password', 'key'],
+    text: () => h('p', {}, 'The guest agent changes the login immediately, and Kedge stores nothing. Without an agent, boot a rescue system.'),
+    fields: ({ change }) => ({
+      change: { enum: [PASSWORD, KEY], default: PASSWORD },
+      user: { description: 'if blank, the user of its login, or else root or Administrator' },
+      password: change !== KEY && { writeOnly: true },
+      key: change === KEY && { title: 'Public key', 'x-kedge-example': 'ssh-ed25519 AAAAC3… otto' },
+    }),
+    submit: async ({ user, password, key }) => {
+      const changed = await rpc('vm.password', { name, user, password, ssh_keys: key && [String(key).trim()] });
+      toast(`Changed the login of ${changed.user} in ${name}`);
     },
   });
 }
