@@ -154,7 +154,8 @@ class Descriptors(Case):
                          ["32MiB", 2, True, "01004d56-0302-0504-0607-08090a0b0c0d", ["disk", "network"],
                           [{"network": "lan", "unplugged": True}]])
         self.assertEqual(files, ["a.vmdk", "Büro.vmdk"])
-        self.assertRegex(left_out, "directory of /vmfs.*vhv.enable.*nvdimm0.*memory size")
+        self.assertIs(vm["nested"], True)
+        self.assertRegex(left_out, "directory of /vmfs.*nvdimm0.*memory size")
 
     def test_settings_of_an_ovf(self):
         text = ovf("a", ["x", "y", "z"])
