@@ -201,10 +201,10 @@ static void consider(struct match *best, const char *typed, const char *spelling
 static bool is_destructive(const struct command *c)
 {
 	static const char verbs[] =
-		" abandon abandon-restore adopt cancel decrypt delete detach discard-kept drain eject "
-		"erase fail failback failover fence-ack force handover isolate kill prune reboot "
+		" abandon abandon-restore adopt cancel decrypt delete detach discard-kept drain eject end "
+		"erase fail failback failover fence-ack force handover isolate kill logout prune reboot "
 		"rebuild recover remove reset reset-totp restart revert revoke rm rollback rotate-ca "
-		"shutdown sleep stop take-back unexport ";
+		"shutdown silence sleep stop take-back unexport ";
 	const char *last = strrchr(c->words, ' ');
 	char verb[WORDS_BYTES];
 

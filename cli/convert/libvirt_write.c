@@ -9,7 +9,7 @@
 
 constexpr uint64_t ROOT_SLOT_FIRST = 3; /* of those that are free on i440FX */
 constexpr uint64_t ROOT_SLOT_LAST = 24;
-constexpr uint64_t CPU_PERIOD = 100000;                      /* microseconds */
+constexpr uint64_t CPU_PERIOD = 100000; /* microseconds */
 
 /* Linux keeps a NIC's name ensN only in slot N of an i440FX, which has no secure boot. */
 static bool uses_i440fx(const struct machine *m)

@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 
+#include <ctype.h>
 #include <fnmatch.h>
 #include <string.h>
 
@@ -179,7 +180,8 @@ void machine_choose_settings(struct appliance *a, struct machine *m)
 void machine_unescape(const char *text, char escape, struct buf *ret)
 {
 	for (const char *c = text; *c; c++) {
-		int high = *c == escape ? hex_digit(c[1]) : -1, low = high >= 0 ? hex_digit(c[2]) : -1;
+		int high = *c == escape ? hex_digit((char)tolower((unsigned char)c[1])) : -1;
+		int low = high >= 0 ? hex_digit((char)tolower((unsigned char)c[2])) : -1;
 		char byte = low >= 0 ? (char)(high << 4 | low) : *c;
 
 		c += low >= 0 ? 2 : 0;

@@ -155,7 +155,7 @@ static void read_nics(const struct vm_spec *spec, const struct msgpack_object *s
 		struct machine_nic *nic = &m->nics[m->n_nics];
 
 		text_fit(nic->network, sizeof nic->network, card->network);
-		(void)text_of(unpack_at(unpack_key(status, "networks"), m->n_nics), "mac", nic->mac, sizeof nic->mac);
+		(void)text_copy(unpack_at(unpack_key(status, "macs"), m->n_nics), nic->mac, sizeof nic->mac);
 		text_fit(nic->model, sizeof nic->model,
 			 strcmp(card->model, "auto") == 0 ? machine_usual_nic(m) : card->model);
 		nic->is_unplugged = card->unplugged;

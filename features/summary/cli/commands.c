@@ -88,8 +88,9 @@ static void add_identity(struct summary *s, const char *name, json_t *ret)
 	for (size_t i = 0; (nic = unpack_at(unpack_key(vm, "networks"), i)); i++) {
 		char network[NAME_BYTES_MAX], mac[NAME_BYTES_MAX], address[NAME_BYTES_MAX];
 
+		(void)text_copy(unpack_at(unpack_key(vm, "macs"), i), mac, sizeof mac);
 		(void)text_of(nic, "address", address, sizeof address);
-		(void)json_array_append_new(nics, json_sprintf("%s in %s%s%s", text_of(nic, "mac", mac, sizeof mac),
+		(void)json_array_append_new(nics, json_sprintf("%s in %s%s%s", mac,
 							       text_of(nic, "network", network, sizeof network),
 							       address[0] ? " at " : "", address));
 	}

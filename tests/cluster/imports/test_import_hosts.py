@@ -32,13 +32,16 @@ class Definitions(test_import.Case):
             self.assertEqual(vm, {
                 "kind": "vm", "name": "shop", "run": False, "vcpus": 4, "sockets": 2, "memory": "256MiB",
                 "firmware": "bios", "on-shutdown": "stop", "devices": "scsi", "bios-uuid": UUID,
-                "bios-serial": 'SN "42\\', "boot-order": ["disk", "network"],
-                "disks": [{"name": "disk0", **disk}, {"name": "disk1", **disk}],
+                "bios-serial": 'SN "42\\', "boot-order": ["disk", "network"], "cpu": "baseline",
+                "smbios": {"product": "Standard PC (i440FX + PIIX, 1996)"},
+                "notes": "The shop's till: do not stop it\nscsi7: local:100/comment.raw\n",
+                "disks": [{"name": "disk0", "serial": "drive-scsi1", **disk},
+                          {"name": "disk1", "serial": "drive-scsi0", **disk}],
                 "networks": [{"network": "lan", "mac": "bc:24:11:00:00:01", "pci-slot": 18},
                              {"network": "lan", "mac": "bc:24:11:00:00:02", "pci-slot": 20, "model": "e1000",
                               "unplugged": True}]})
             self.assertRegex(left_out, r"(?s)CD-ROM drive ide2.*firewall.*snapshots \(1\).*pending")
-            self.assertRegex(changed, "(?s)boot disk becomes the first.*NIC 1 was in VLAN 20.*virtio 1.0.*CPU model")
+            self.assertRegex(changed, "(?s)CPU model.*boot disk becomes the first.*NIC 1 was in VLAN 20.*virtio 1.0")
         self.assertIn("NIC 0 may get another interface name", self.plan("100.conf", CONF + "machine: q35\n")[2])
         self.assertIn("lsi becomes SATA", self.plan("100.conf", CONF.replace("scsihw", "#"))[2])
 
@@ -50,7 +53,7 @@ class Definitions(test_import.Case):
             "kind": "vm", "name": "web", "run": False, "vcpus": 2, "sockets": 2, "memory": "256MiB", "firmware": "uefi",
             "secure-boot": True, "find-loader": True, "on-shutdown": "stop", "clock": "local", "bios-uuid": UUID,
             "bios-serial": "SN-7", "boot-order": ["network", "disk"], "disks": [{"name": "disk0", "size": "4MiB"}],
-            "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "slot": 3}]})
+            "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "slot": 3}], "cpu": "baseline"})
         self.assertEqual(left_out, "web: the device 'sound' (ich9)")
         self.assertRegex(self.plan("web.xml", DOMAIN.replace(
             "<boot order='2'/>", "<readonly/><blockio logical_block_size='4096'/>"))[2], "512 bytes.*\n.*writable")
@@ -81,13 +84,13 @@ class Definitions(test_import.Case):
 
         more = "protection: 1\ncipassword: secret\nsata0: a:b,backup=0,mbps_rd=10\nnet3: virtio,rate=5\nlater: x\n"
         self.assertEqual(unused("100.conf", CONF + more), {
-            "description", "meta", "parent", "scsi0.discard=on", "scsi0.iothread=1", "protection", "cipassword",
-            "sata0.backup=0", "sata0.mbps_rd=10", "net3.rate=5", "later"})
-        self.assertRegex(self.run_kedge("import", "100.conf", "--dry-run").stdout, "# not used: shop: .*, meta")
+            "meta", "parent", "scsi0.discard=on", "scsi0.iothread=1", "cipassword", "sata0.mbps_rd=10", "later"})
+        self.assertRegex(self.run_kedge("import", "100.conf", "--dry-run").stdout, "# not used: shop: .*meta, parent")
         more = "<boot order='2'/><iotune><read_iops_sec>9</read_iops_sec></iotune><serial>S</serial>"
         text = DOMAIN.replace("<boot order='2'/>", more).replace("name='qemu'", "cache='none'")
-        self.assertLessEqual({"disk/iotune", "disk/serial", "driver@cache"}, found := unused("web.xml", text))
-        self.assertFalse({"domain/memory", "mac@address", "source@file", "devices/sound", "sound@model"} & found)
+        self.assertLessEqual({"driver@cache"}, found := unused("web.xml", text))
+        self.assertFalse({"domain/memory", "mac@address", "source@file", "devices/sound", "sound@model",
+                          "disk/serial"} & found)
         text = appliances.VMX.format(name="a", disk="a.vmdk", mac="") + 'tools.syncTime = "TRUE"\n'
         self.assertLessEqual({"tools.syncTime"}, found := unused("a.vmx", text))
         self.assertFalse({"memSize", "scsi0:0.fileName", "usb_xhci.present"} & found)
@@ -119,7 +122,8 @@ class Definitions(test_import.Case):
         self.assertIn("disk0 (absent.vmdk), as requested", left_out)
         self.kedge("import", "a.ovf", "a.disk0=none", "--output", ".")
         self.write("vm-100-disk-0", content(1))
-        self.assertEqual(self.plan("100.conf", CONF, "disk0=none")[0]["disks"], [{"name": "disk1", "size": "4MiB"}])
+        self.assertEqual(self.plan("100.conf", CONF, "disk0=none")[0]["disks"],
+                         [{"name": "disk1", "size": "4MiB", "serial": "drive-scsi0"}])
         self.assertEqual(self.plan("a.raw", content(1), self.write("b.vmdk", "damaged"), "disk1=none")[0]["disks"],
                          [{"name": "disk0", "size": "4MiB"}])
         for expected, *words in (("no disk 'disk3'", "disk3=none"),
