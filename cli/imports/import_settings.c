@@ -185,8 +185,10 @@ static bool is_managed(const struct msgpack_object *networks, const char *networ
 
 static void drop_new_identity(struct appliance *a, struct machine *m)
 {
-	bool had_any = memcmp(&m->smbios, &(struct vm_smbios){0}, sizeof m->smbios) != 0;
+	bool had_any = false;
 
+	for (const struct field *f = smbios_kind.fields; f < smbios_kind.fields + smbios_kind.n; f++)
+		had_any |= ((const char *)&m->smbios)[f->offset] != '\0';
 	memset(&m->smbios, 0, sizeof m->smbios);
 	for (struct machine_disk *disk = m->disks; disk < m->disks + m->n_disks; disk++) {
 		had_any |= disk->serial[0] != '\0';

@@ -113,9 +113,10 @@ static const char *check_pci_slot(const struct vm_spec *vm, size_t n)
 	return NULL;
 }
 
+/* libvirt also accepts a space, but the guest would see a backslash before it. */
 bool disk_serial_is_valid(const char *serial)
 {
-	while (isalnum((unsigned char)*serial) || (*serial && strchr("-_ .+", *serial)))
+	while (isalnum((unsigned char)*serial) || (*serial && strchr("-_.+", *serial)))
 		serial++;
 	return *serial == '\0';
 }

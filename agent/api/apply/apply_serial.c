@@ -72,7 +72,7 @@ size_t apply_guest_serials(struct api *api, const struct msgpack_object *disks, 
 static const char *find_mistake(const struct msgpack_object *doc, const struct disk_name *disks, size_t n, size_t i)
 {
 	if (!disk_serial_is_valid(disks[i].serial))
-		return "may contain only letters, digits, spaces and the characters -_.+";
+		return "may contain only letters, digits and the characters -_.+";
 	if (unpack_is_map(unpack_key(doc, "container")))
 		return "cannot be set, because a container finds its disks by their names";
 	if (strcmp(disks[i].serial, SEED_SERIAL) == 0)

@@ -32,7 +32,8 @@ struct walk {
 	size_t n_documents;
 
 	/* The current object. */
-	const char *kind, *name;
+	const char *kind;
+	char name[NAME_BYTES_MAX];
 	struct resource_key owner;
 	char path[FIELD_PATH_BYTES];
 	bool has_changed;
@@ -220,7 +221,7 @@ static void walk_object(struct walk *w, const struct kind_ops *ops, const char *
 
 	(void)store_resource(w->api->store, ops->kind->name, name, &row);
 	w->kind = ops->kind->name;
-	w->name = name;
+	text_fit(w->name, sizeof w->name, name);
 	w->owner = row.owner;
 	w->has_changed = false;
 	if (is_skipped(w, ops) || !kind_load(w->api, ops, name, memset(spec, 0, ops->kind->size)))
@@ -259,7 +260,7 @@ static void list_nodes(struct walk *w)
 	w->kind = "node";
 	text_fit(w->path, sizeof w->path, "its kedge.conf");
 	for (size_t i = 0, n = store_nodes(w->api->store, nodes, NODES_MAX); i < n; i++) {
-		w->name = nodes[i].name;
+		text_fit(w->name, sizeof w->name, nodes[i].name);
 		list_matches(w, nodes[i].address, "on that machine, change its address and `listen`");
 	}
 	w->path[0] = '\0';

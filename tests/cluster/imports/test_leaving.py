@@ -40,7 +40,7 @@ rng0: source=/dev/urandom
 startup: order=3,down=600
 tags: plant;line-2
 scsihw: virtio-scsi-pci
-scsi0: local:101/vm-101-disk-0.raw,serial=DISK%2047,size=4M,iops=500,mbps=20
+scsi0: local:101/vm-101-disk-0.raw,serial=DISK%2B47,size=4M,iops=500,mbps=20
 scsi1: local:101/vm-101-disk-1.raw,size=4M,backup=0,iops_rd=100,iops_wr=400,mbps=20
 net0: virtio=BC:24:11:00:00:01,bridge=lan,rate=5
 """
@@ -62,7 +62,8 @@ NOTES = "Licence: call M\u00fcller\nsecond line"
 # Installs a service that reports the machine at the end of this and every later boot, and then powers it off.
 SCRIPT = """#!/bin/sh
 cd /sys/class/dmi/id
-echo "<"$(cat sys_vendor product_* /sys/block/vda/serial /sys/class/net/en*/address /etc/ssh/ssh_host_ed25519_key.pub) \\
+echo "<"$(cat sys_vendor product_* /sys/block/vda/serial /sys/class/net/en*/address) \\
+    $(cat /etc/ssh/ssh_host_ed25519_key.pub) \\
     $(ls /sys/class/net) $(id -un otto) $(ip -4 -o address show scope global | cut -d' ' -f7)">" >/dev/ttyS0
 systemctl poweroff
 """
@@ -95,7 +96,7 @@ class Definitions(Case):
     def assert_has(self, vm: dict[str, Any], fields: dict[str, Any]) -> None:
         self.assertEqual({key: vm.get(key) for key in fields}, fields)
         self.assertEqual(([disk["serial"] for disk in vm["disks"]], vm["notes"].strip()),
-                         (["DISK 47", "drive-scsi1"], NOTES))
+                         (["DISK+47", "drive-scsi1"], NOTES))
 
     def test_settings_come_and_go(self) -> None:
         for i in (0, 1):
@@ -148,7 +149,8 @@ class Definitions(Case):
         for machine, key, bus in (("pc", "ide1", "ide.0,unit=1"), ("pc", "sata1", "a.1"), ("q35", "sata2", "a.2")):
             tree = subprocess.run(
                 ["qemu-system-x86_64", "-nodefaults", "-S", "-display", "none", "-monitor", "stdio", "-M", machine,
-                 "-device", "ahci,id=a", "-drive", "if=none,id=d,driver=null-co", "-device", "ide-hd,drive=d,bus=" + bus],
+                 "-device", "ahci,id=a", "-drive", "if=none,id=d,driver=null-co",
+                 "-device", "ide-hd,drive=d,bus=" + bus],
                 input="info qtree\nquit\n", capture_output=True, text=True, check=True).stdout
             vm = self.plan(self.write("1.conf", "machine: %s\n%s: a:b\n" % (machine, key)))
             self.assertEqual([vm["disks"][0]["serial"]], re.findall(r'serial = "(QM\d+)"', tree))
@@ -187,7 +189,8 @@ class Debian(Case):
                    "virtio0: local:101/vm-101-disk-0.qcow2,serial=DISK-4711,size=1G\n")
         self.kedge("import", "101.conf", "--yes")
         user_data = yaml.safe_load(self.plan("101.conf")["cloud-init"]["user-data"]) | REPORT
-        c.command(1, "vm", "set", "labeller", "cloud-init.user-data=#cloud-config\n" + json.dumps(user_data), "run=true")
+        c.command(1, "vm", "set", "labeller", "run=true",
+                  "cloud-init.user-data=#cloud-config\n" + json.dumps(user_data))
         first = self.report(lambda: self.console("labeller"))
         for value in (*SMBIOS.values(), UUID, "LB-0042", "DISK-4711", NIC["mac"], "ens18", "otto", "10.77.0.60/24"):
             self.assertIn(value, first)
@@ -200,7 +203,8 @@ class Debian(Case):
         self.assertEqual(self.report(host.printed), first)
         c.wait_for(lambda: host.virsh("domstate", "labeller").stdout.strip() == "shut off", 600, "it is off", poll=2)
 
-        self.kedge("import", self.write("back.xml", host.virsh("dumpxml", "labeller").stdout), "--name", "back", "--yes")
+        self.write("back.xml", host.virsh("dumpxml", "labeller").stdout)
+        self.kedge("import", "back.xml", "--name", "back", "--yes")
         c.command(1, "vm", "start", "back")
         self.assertEqual(self.report(lambda: self.console("back")), first)
 

@@ -19,19 +19,20 @@ SMBIOS = {"manufacturer": "Example, Inc.", "product": "LabelBox", "sku": "LB-200
 # A boot sector that prints <NAME>, and reboots when it reads a character.
 SECTOR = """.code16
     mov $0x3f8, %dx
-    .irpc c, <NAME>
-    mov $'\\c', %al; out %al, %dx
+    .irp byte, TEXT
+    mov $\\byte, %al; out %al, %dx
     .endr
     sti
 1:  hlt; mov $0x3fd, %dx; in %dx, %al; test $1, %al; jz 1b
     mov $0xcf9, %dx; mov $6, %al; out %al, %dx
 .org 510; .word 0xaa55
-""".replace("<NAME>", '"<NAME>"')
+"""
 
 
 def boot_sector(work: pathlib.Path, name: str) -> bytes:
+    text = ", ".join(map(str, f"<{name}>".encode()))
     subprocess.run("as --32 -o sector.o && objcopy -O binary sector.o sector", shell=True,
-                   input=SECTOR.replace("NAME", name), text=True, cwd=work, check=True)
+                   input=SECTOR.replace("TEXT", text), text=True, cwd=work, check=True)
     return (work / "sector").read_bytes()
 
 
@@ -54,8 +55,8 @@ class Identity(harness.ClusterCase):
                 option(args, "-smbios") if "-smbios" in args else "")
 
     def test_a_restore_keeps_it_and_a_clone_does_not(self) -> None:
-        c, disks = self.c, [stand_ins.disk("root", serial="DISK 47.11"), stand_ins.disk("data")]
-        identity = (["DISK 47.11", "data"], "type=1,manufacturer=Example,, Inc.,product=LabelBox,sku=LB-200")
+        c, disks = self.c, [stand_ins.disk("root", serial="DISK+47.11"), stand_ins.disk("data")]
+        identity = (["DISK+47.11", "data"], "type=1,manufacturer=Example,, Inc.,product=LabelBox,sku=LB-200")
         define(c, "box", disks=disks, smbios=SMBIOS, run=False)
         self.assertEqual(self.seen("box"), identity)
         c.command(1, "snapshot", "create", "box", "good")
@@ -72,7 +73,7 @@ class Identity(harness.ClusterCase):
         c.command(1, "restore", "box@good")
         self.assertEqual(self.seen("box"), identity)
         self.assertEqual([d.get("serial") for d in yaml.safe_load(c.command(1, "get", "vm", "box").stdout)["disks"]],
-                         ["DISK 47.11", None])
+                         ["DISK+47.11", None])
         kill(c, "box")
 
 
@@ -82,7 +83,7 @@ class Definitions(harness.ClusterCase):
         cls.cluster = stand_ins.Cluster(1, name=cls.__name__)
 
     def test_unusable_identities_are_refused(self) -> None:
-        for serial, expected in (("a,b", "may contain only"), ("data", "another disk"), ("cidata", "cloud-init disk"),
+        for serial, expected in (("a b", "may contain only"), ("data", "another disk"), ("cidata", "cloud-init disk"),
                                  ("x" * 21, "20")):
             vm = stand_ins.vm("bad", disks=[stand_ins.disk("root", serial=serial), stand_ins.disk("data")])
             self.assertIn(expected, self.c.apply(1, json.dumps(vm), False).stderr)
@@ -172,7 +173,8 @@ class Logins(harness.ClusterCase):
         self.assertEqual(self.inside("cat /changed"), "root:%s\n" % PASSWORD * 2)
         c.command(1, "vm", "password", "till", "--user", "otto", "--ssh-key", str(key))
         self.assertEqual(self.inside("cat /otto/.ssh/authorized_keys").strip(), KEY)
-        self.assertIn("nobody", c.refusal(1, "vm", "password", "till", "--user", "nobody", "--ssh-key", str(key)).stderr)
+        refusal = c.refusal(1, "vm", "password", "till", "--user", "nobody", "--ssh-key", str(key))
+        self.assertIn("nobody", refusal.stderr)
         self.assertIn("1 to 256", c.refusal(1, "vm", "password", "till", text="\n").stderr)
         self.assertIsNone(stand_ins.call(c.node(1), "vm.password", name="till", password="a\notto:b"))
         self.until(lambda: "--cdrom IMAGE" in c.refusal(1, "vm", "password", "mute", text=PASSWORD).stderr,
