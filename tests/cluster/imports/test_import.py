@@ -334,7 +334,7 @@ class Formats(WithCluster):
         self.assert_same(vhd[:-512], data.ljust(5 * MIB, b"\0"), "Azure needs whole MiB")
         self.assertEqual(struct.unpack(">8s40xQ4xI", vhd[-512:-448]), (b"conectix", 5 * MIB, 2))
         self.refused("not found", "export", "absent", "--output", "b.ova")
-        self.refused("ending in .ova", "export", "out", "--output", "b.zip")
+        self.refused("ending in .xml", "export", "out", "--output", "b.zip")
 
     def test_faulty_disks(self):
         def made(name, driver, options=None):
