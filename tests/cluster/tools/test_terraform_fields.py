@@ -30,9 +30,9 @@ HOLDERS = [{"kind": kind, "name": "holder", **fields} for kind, fields in {
     "identity-provider": test_resources.EXTRA["identity-provider"]}.items()]
 # What a template cannot have, containers, which need a registry (test_builds.py), what only the network lan has,
 # and the UUID that the cluster fills in.
-EXCLUDED = r"vm-set\.template\.(networks\.(address|mac|prefix|gateway|dns|search)|disks\.volume|passthrough|" \
-           r"bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container|network\.managed-range|" \
-           r"role-grant\.vm-id"
+EXCLUDED = r"vm-set\.template\.(networks\.(address|mac|prefix|gateway|dns|search)|disks\.(volume|serial)|" \
+           r"passthrough|bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container|" \
+           r"network\.managed-range|role-grant\.vm-id"
 
 
 def bases(root, certificate, key):

@@ -324,6 +324,17 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         self.finish_task("Create VM")
         self.holds("copy.root", data)
 
+    def test_boot_from_an_iso(self):
+        b = self.b
+        self.c.command(1, "image", "add", "rescue", str(self.local_file("rescue", wizard_case.boot_sector("rescue"))))
+        self.define("locked")
+        b.go("vms/locked")
+        b.choose("More", "Boot from an ISO")
+        b.submit("Start", cdrom="rescue")
+        b.go("vms/locked")
+        b.shows("boots once from the image rescue", ".note")
+        self.c.command(1, "vm", "erase", "locked", "--after", "0", "--yes")
+
     def test_a_disk_that_is_not_backed_up(self):
         b = self.b
         self.define("cache")
