@@ -2,7 +2,8 @@
  * `kedge site summary`: what a successor must know about the site, as Markdown.
  *
  * Most sections are the output of a command that lists something, so a new kind appears by itself. Lists show no
- * secret. Whole definitions can hold one, as in a container's variables, so they are left to `kedge get all`. */
+ * secret but a webhook's URL. Whole definitions can hold more, as in a container's variables, so they are left to
+ * `kedge get all`. */
 #include "cli/feature.h"
 
 #include "cli/objects/set.h"
@@ -44,6 +45,16 @@ static const struct command *find_command(const char *words)
 	return nullptr;
 }
 
+/* Overwrites all that follows the host of each URL in @text. A webhook's path is often its credential. */
+static void mask_url_paths(char *text)
+{
+	while ((text = strstr(text, "://"))) {
+		text += strlen("://");
+		text += strcspn(text, "/? \n\"");
+		memset(text, '*', strcspn(text, " \n\""));
+	}
+}
+
 static void add_section(struct summary *s, const char *words, const struct kind *kind)
 {
 	const struct command *c = find_command(words);
@@ -54,11 +65,14 @@ static void add_section(struct summary *s, const char *words, const struct kind 
 	if (!c || json_object_get(s->sections, words))
 		return;
 	args.kind = kind;
-	if (command_capture(c, &args, &text, &e) < 0)
+	if (command_capture(c, &args, &text, &e) < 0) {
 		note_missing(s, words, &e);
-	else
+	} else {
+		if (strcmp(words, "notification ls") == 0)
+			mask_url_paths(text);
 		(void)json_object_set_new(s->sections, words,
 					  args.json ? json_loads(text, 0, nullptr) : json_string(text));
+	}
 	free(text);
 }
 
