@@ -9,6 +9,7 @@
 #include "store/backups/backup_watch.h"
 #include "store/backups/verified.h"
 #include "store/volumes/copy.h"
+#include "store/backups/restore.h"
 #include "store/volumes/replacement.h"
 #include "store/volumes/successor.h"
 #include "store/volumes/declaration.h"
@@ -153,6 +154,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(restore_fetch)     \
 	X(restore_fetched)   \
 	X(restore_replace)   \
+	X(restore_source)    \
 	X(restore_end)       \
 	X(restore_unlock)    \
 	X(successor_begin)   \

@@ -24,8 +24,10 @@ kedge_library(backup SOURCES
   opened_point.c
   operation.c
   partial.c
+  pause.c
   placement.c
   plan.c
+  point_disks.c
   point_list.c
   points.c
   probe.c
@@ -40,12 +42,14 @@ kedge_library(backup SOURCES
   rebuild/objects.c
   rebuild/stack.c
   rebuild/survey.c
+  records.c
   repository.c
   instant.c
   replace.c
   restore.c
   restore_run.c
   restore_order.c
+  rollback.c
   rollback_check.c
   schedule.c
   skipped.c

@@ -12,8 +12,9 @@
 #include "agent/job/job.h"
 
 #define BACKUP_KEY_BYTES_MIN 32
-#define BACKUP_BOOT_TIMEOUT  (600 * USEC_PER_SEC) /* for a drill of a VM whose policies schedule none */
-#define BACKUP_EXPORT_SOCKET "run/backup-%s.sock" /* relative to the data directory; %s is the job's ID */
+#define BACKUP_RECORDS_KEPT  (REPOSITORIES_MAX - 256) /* above this, the store drops rows of deleted subjects */
+#define BACKUP_BOOT_TIMEOUT  (600 * USEC_PER_SEC)     /* for a drill of a VM whose policies schedule none */
+#define BACKUP_EXPORT_SOCKET "run/backup-%s.sock"     /* relative to the data directory; %s is the job's ID */
 
 struct backups;
 struct marks;

@@ -58,6 +58,15 @@ static void read_disk_names(const struct msgpack_object *definition, struct save
 	disk_names_derive(ret->names, ret->n);
 }
 
+size_t definition_disk_names(const struct msgpack_object *definition, struct disk_name ret[VM_DISKS_MAX])
+{
+	struct saved_disks saved;
+
+	read_disk_names(definition, &saved);
+	memcpy(ret, saved.names, sizeof saved.names);
+	return saved.n;
+}
+
 static bool has_record_named(const struct saved_disks *saved, const char *name)
 {
 	for (size_t i = 0; i < saved->n; i++)

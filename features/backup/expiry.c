@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Deletes the repositories of erased VM set members and of removed images, once a policy's keep-erased time has passed.
+ * Deletes the repositories of erased VM set members, deleted volumes and removed images, once a policy's keep-erased
+ * time has passed.
  *
  * A VM's name only makes its repository a candidate. The newest point must also show that the VM was a member of the
  * set. A repository with a named snapshot is never deleted. Nor is one whose newest point was taken under a longer
@@ -29,7 +30,7 @@ bool backups_find_set(const struct backups *b, const struct store_repository *ro
 
 struct round {
 	size_t next;              /* the next row to check; a row that moves waits for the next round */
-	char set[NAME_BYTES_MAX]; /* the VM set of the current candidate; "" for an image */
+	char set[NAME_BYTES_MAX]; /* the VM set of the current candidate; "" for other subjects */
 };
 
 /* Returns whether @row may have expired: its subject is gone, and its last backup attempt is older than keep-erased.
@@ -41,7 +42,8 @@ static bool is_candidate(const struct backups *b, const struct store_repository 
 	round->set[0] = '\0';
 	if (!keep || clock_cluster() < row->attempted + keep || (steady < keep && steady < CLOCK_TRUSTED_AFTER))
 		return false;
-	if (subject_kind(row->key.uuid) == SUBJECT_IMAGE)
+	if (subject_kind(row->key.uuid) == SUBJECT_IMAGE ||
+	    (subject_kind(row->key.uuid) == SUBJECT_VOLUME && b->plan.level >= FEATURE_DISK_RESTORE))
 		return !subject_exists(b->config.store, b->config.node, row);
 	return backups_find_set(b, row, round->set);
 }

@@ -73,7 +73,7 @@ struct backups {
 		usec_t until;
 	} outages[BACKUP_TARGETS_MAX]; /* targets that recently failed a listing on this node */
 	struct {
-		usec_t began, clock_set;
+		usec_t began, clock_set, next_room;
 		int64_t clock_offset;
 	} expiry;
 };
@@ -253,10 +253,12 @@ void repository_dry_run(struct task *t);
  * repository is that of the configuration. If that cannot be listed, all points are needed. */
 void configuration_find_needed(struct task *t, struct buf *ret);
 
-/* ---- destroy.c, expiry.c, caches.c ---- */
+/* ---- destroy.c, expiry.c, records.c, caches.c ---- */
 
 /* [loop] On the leader, periodically starts a task that deletes the repositories whose keep-erased time has expired. */
 void expiry_step(struct backups *b, usec_t now);
+/* [loop] Above BACKUP_RECORDS_KEPT rows, appends the command that drops the oldest row of a deleted subject. */
+void records_make_room(struct backups *b, struct buf *ret);
 
 /* Runs a destroy job: deletes the task's repository from the target, and then its row. */
 int destroy_run(struct task *t);
@@ -298,6 +300,9 @@ bool definition_has_text(const struct msgpack_object *map, const char *key, cons
  * @stored and @u zeroed, and frees both. */
 const struct msgpack_object *definition_open_spec(struct store *store, const char *kind, const char *name,
 						  struct buf *stored, struct unpack *u);
+
+/* [any] Reads the names of the disks in a VM's @definition, and returns their number. */
+size_t definition_disk_names(const struct msgpack_object *definition, struct disk_name ret[VM_DISKS_MAX]);
 
 /* How a restored VM differs from the one in the point. */
 struct definition_changes {
@@ -370,6 +375,7 @@ struct opened_point {
 	struct operation show;
 	struct buf encoded, available;
 	struct unpack definition, hardware;
+	uint32_t disk; /* after point_keep_disk(), the position of that disk; otherwise 0 */
 };
 
 /* Reads the description, the files and the definition of the task's point. */
@@ -428,9 +434,6 @@ void instant_describe_disk(size_t position, const struct store_volume *v, struct
 
 /* ---- rollback_check.c ---- */
 
-/* [loop] Checks that the task's VM can be rolled back to @opened_point. Returns -EINVAL if the VM is gone, if its disks
- * do not match the point's disks, or if the rollback would destroy an isolated VM's data. */
-int rollback_compare_cb(struct task *t, void *opened_point);
 /* The task body that checks a rollback before its job is created. Only a definite refusal is an error: the job itself
  * waits out an outage of the target. */
 void rollback_precheck(struct task *t);

@@ -202,7 +202,7 @@ static void warn_of_attachments(struct task *t)
 	size_t n = 0;
 	const struct store_volume *v = vm ? node_attached(node, vm, &n) : NULL;
 
-	if (n > 0 && (is_rollback || is_copy))
+	if (n > 0 && !t->spec.disk[0] && (is_rollback || is_copy))
 		task_warn(t, "not %s: the attached volume %s%s", is_rollback ? "rolled back" : "included", v->name,
 			  n > 1 ? " and others" : "");
 }

@@ -4,6 +4,7 @@
  * wins. */
 #include "features/backup/plan.h"
 #include "features/backup/duties.h"
+#include "features/backup/pause.h"
 
 #include "base/backoff.h"
 #include "base/codec.h"
@@ -85,6 +86,8 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 		load_policies(plan, store);
 		is_outdated = true;
 	}
+	for (size_t i = 0; i < plan->n_policies; i++) /* no stamp covers a status */
+		backup_pause_load(store, plan->policies[i].name, &plan->policies[i].pause);
 	if (duties_exceed_vms(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
 		plan->configured = clock_cluster();
 		if (update_stamp(&plan->isolations_stamp, store_isolations_stamp(store)) ||
@@ -240,6 +243,8 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 			continue;
 		keeps_all |= !add_keep(&rules.keep, &policy->keep);
 		add_zone(&rules, policy);
+		if (policy->pause.until > rules.pause.until)
+			rules.pause = policy->pause;
 		rules.bandwidth = stricter(rules.bandwidth, policy->bandwidth);
 		rules.max_age = stricter(rules.max_age, max_age_of(policy) + min_interval_of(duty));
 		rules.closed_for = larger(rules.closed_for, longest_window_gap(policy));
@@ -264,16 +269,18 @@ usec_t backup_age(usec_t then, usec_t wall)
 	return wall > then ? wall - then : 0;
 }
 
-static usec_t next_open(const struct backup_policy_spec *policy, usec_t wall)
+/* Returns the first time from @due on at which @policy is not paused, and its window is open. */
+static usec_t next_open(const struct backup_policy_spec *policy, usec_t due, usec_t wall)
 {
 	struct calendar window;
 
-	return has_window(policy, &window) ? calendar_next_open(&window, wall) : wall;
+	due = larger(due, backup_pause_end(&policy->pause, wall));
+	return has_window(policy, &window) ? calendar_next_open(&window, due) : due;
 }
 
 static bool is_in_window(const struct backup_plan *plan, const struct backup_duty *duty, size_t policy, usec_t wall)
 {
-	return duty->policies & 1u << policy && next_open(&plan->policies[policy], wall) == wall;
+	return duty->policies & 1u << policy && next_open(&plan->policies[policy], wall, wall) == wall;
 }
 
 /* Returns the time of the run that follows the run at @last, so that missed runs are made up only once. Returns 0, for
@@ -324,7 +331,8 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 	usec_t apart = predates_change(row, plan->isolated, wall) ? ISOLATIONS_APART : CHANGES_APART;
 
 	if (subject_kind(duty->key.uuid) == SUBJECT_CONFIGURATION && predates_change(row, plan->configured, wall))
-		next = larger(wall, run_after("", larger(backoff, apart), row->attempted, wall));
+		next = larger(larger(wall, backup_paused_until(plan, duty, wall)),
+			      run_after("", larger(backoff, apart), row->attempted, wall));
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		const struct backup_policy_spec *policy = &plan->policies[i];
 		usec_t due;
@@ -336,7 +344,7 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 			due = larger(due, first_run(policy, duty, wall));
 		else if (!predates_change(row, duty->rolled_back, wall))
 			due = larger(due, next_point_due(policy, row->newest, wall));
-		next = stricter(next, next_open(policy, due));
+		next = stricter(next, next_open(policy, due, wall));
 	}
 	return next;
 }
@@ -377,7 +385,7 @@ usec_t backup_next_drill(const struct backup_plan *plan, const struct backup_dut
 		if (!(duty->policies & 1u << i) || !(drill->interval || drill->schedule[0]))
 			continue;
 		due = larger(wall, run_after(drill->schedule, drill->interval, last, wall));
-		next = stricter(next, next_open(&plan->policies[i], due));
+		next = stricter(next, next_open(&plan->policies[i], due, wall));
 	}
 	return next;
 }
@@ -419,22 +427,30 @@ bool backup_drill_is_unconfirmed(const struct store_repository *row, usec_t wall
 	return if_past(row->drill.started, wall) > if_past(row->drill.passed, wall);
 }
 
-static bool is_stale(const struct store_repository *row, usec_t passed, usec_t interval, usec_t wall)
+/* Returns whether the time @since is more than @allowed ago, without the time of @pause. */
+static bool is_older(usec_t since, usec_t allowed, const struct backup_pause *pause, usec_t wall)
 {
-	return row->points > 0 &&
-	       backup_age(larger(passed, if_past(row->created, wall)), wall) > interval + CHECK_GRACE;
+	return !backup_pause_end(pause, wall) &&
+	       backup_age(since, wall) > allowed + backup_pause_overlap(pause, since, wall);
+}
+
+/* Returns whether a check that has last @passed then is overdue. An @interval of 0 means that none is scheduled. */
+static bool is_stale(const struct store_repository *row, usec_t passed, usec_t interval,
+		     const struct backup_rules *rules, usec_t wall)
+{
+	return interval && row->points > 0 &&
+	       is_older(larger(passed, if_past(row->created, wall)), interval + rules->closed_for + CHECK_GRACE,
+			&rules->pause, wall);
 }
 
 bool backup_verification_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall)
 {
-	return rules->verify_interval &&
-	       is_stale(row, last_verified(row, wall), rules->verify_interval + rules->closed_for, wall);
+	return is_stale(row, last_verified(row, wall), rules->verify_interval, rules, wall);
 }
 
 bool backup_drill_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall)
 {
-	return rules->drill.interval &&
-	       is_stale(row, if_past(row->drill.passed, wall), rules->drill.interval + rules->closed_for, wall);
+	return is_stale(row, if_past(row->drill.passed, wall), rules->drill.interval, rules, wall);
 }
 
 usec_t backup_drill_goal(const struct backup_rules *rules)
@@ -458,5 +474,9 @@ bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty 
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 	usec_t since = row->newest ? row->newest : row->created ? row->created : plan->changed;
 
-	return backup_age(since, wall) > backup_plan_rules(plan, duty).max_age;
+	for (size_t i = 0; i < plan->n_policies; i++)
+		if (duty->policies >> i & 1 && is_older(since, max_age_of(&plan->policies[i]) + min_interval_of(duty),
+							&plan->policies[i].pause, wall))
+			return true;
+	return false;
 }

@@ -43,7 +43,8 @@ struct backup_rules {
 	uint64_t bandwidth;
 	bool hold_unusual;
 	usec_t max_age, prune_interval, verify_interval;
-	usec_t closed_for; /* the longest time for which a policy's backup window stays closed */
+	usec_t closed_for;         /* the longest time for which a policy's backup window stays closed */
+	struct backup_pause pause; /* the one that ends last */
 	uint32_t verify_percent;
 	struct backup_drill drill; /* from the policy that drills most often, but with the shortest goal of all */
 };
@@ -81,7 +82,7 @@ bool backup_verification_is_due(const struct backup_plan *plan, const struct bac
 /* Returns whether a drill for @duty should start now. */
 bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* Returns whether the newest point is older than the policies allow, or the first point has been awaited for that
- * long. */
+ * long. The time of a pause does not count, and a paused policy allows any age. */
 bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* [any] Returns whether the repository's last verification has failed. */
 bool backup_verification_has_failed(const struct store_repository *row, usec_t wall);

@@ -2,9 +2,8 @@
  * A rollback with --instant (docs/internals/instant-restore.md, R11). The job creates a new volume for each disk of the
  * point, and then continues as an instant restore. The log entry that starts the VM also exchanges the new volumes for
  * the VM's disks. */
-#include "features/backup/internal.h"
+#include "features/backup/point_disks.h"
 
-#include "base/container_names.h"
 #include "store/volumes/replacement.h"
 
 #include <errno.h>
@@ -12,11 +11,11 @@
 
 struct selection {
 	struct opened_point point;
+	struct disk_match match;
 	struct buf commands; /* one struct command_restore_replace for each disk, with an empty name */
 };
 
-/* Checks that the VM fits the point, and appends a command for each disk to replace. Disks that the point leaves out,
- * and the disk with a container's files, are not replaced. */
+/* Checks that the VM fits the point, and appends a command for each disk to replace. */
 static int select_cb(struct task *t, void *arg)
 {
 	const struct node *node = t->backups->config.node;
@@ -24,13 +23,13 @@ static int select_cb(struct task *t, void *arg)
 	const struct store_volume *disks;
 	size_t n;
 
-	if (rollback_compare_cb(t, &s->point) < 0)
+	if (rollback_compare(t, &s->point, &s->match) < 0)
 		return -EINVAL;
 	disks = node_disks(node, node_find_vm(node, t->spec.source.vm), &n);
 	for (size_t i = 0; i < n; i++) {
-		struct command_restore_replace replace = {.attempt = t->job.attempt, .disk = (uint32_t)i};
+		struct command_restore_replace replace = {.attempt = t->job.attempt, .disk = s->match.sources[i]};
 
-		if (skipped_has(point_skipped(&s->point), i) || container_is_files_volume(disks[i].name))
+		if (!(s->match.written >> i & 1))
 			continue;
 		memcpy(replace.job, t->job.id, sizeof replace.job);
 		memcpy(replace.original, disks[i].id, sizeof replace.original);
@@ -47,9 +46,8 @@ static int create_volumes(struct task *t)
 
 	if (rc == 0)
 		rc = task_call(t, select_cb, &s);
-	if (rc == 0 && point_skipped(&s.point)->set)
-		task_warn(t, "not rolled back, because of `backup: false`: %s",
-			  skipped_describe(point_skipped(&s.point)).text);
+	if (rc == 0)
+		point_warn_of_unchanged(t, &s.match);
 	point_close(&s.point);
 	if (rc == 0) {
 		rc = task_change(t, "backup.define", ARGS(ARG_BIN("replace", s.commands.data, s.commands.len)));
@@ -77,12 +75,12 @@ int replace_run(struct task *t)
 	int rc = task_call(t, stage_cb, &stage);
 
 	CHECK(t->spec.instant); /* R11: otherwise restore_fill() would copy all data instead of writing the maps */
-	if (rc == 0 && stage == STAGE_EXCHANGED)
-		return instant_fetch(t);
 	if (rc == 0 && stage == STAGE_NEW)
 		rc = create_volumes(t);
 	if (rc == 0)
-		rc = restore_fill(t, stage == STAGE_CREATED);
+		rc = stage == STAGE_EXCHANGED ? instant_fetch(t) : restore_fill(t, stage == STAGE_CREATED);
+	if (rc == 0 && stage != STAGE_NEW)
+		rollback_repeat_warning(t);
 	if (rc == -EINVAL && task_call(t, stage_cb, &stage) == 0 && stage != STAGE_EXCHANGED)
 		(void)err_wrap(&t->error, rc, "the disks are unchanged");
 	return rc;

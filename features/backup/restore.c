@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Restores and rollbacks (docs/internals/backups.md). Each attempt reads from the replicated state what is left to do.
+ * Restores (docs/internals/backups.md). Each attempt reads from the replicated state what is left to do.
  * First the job creates or locks the disks. Then it moves to the primary of each disk, and writes the point's data. */
-#include "base/container_names.h"
-#include "features/backup/internal.h"
+#include "features/backup/fill.h"
+#include "features/backup/point_disks.h"
 #include "features/backup/rebuild/rebuild.h"
 #include "features/backup/restore_order.h"
+#include "store/backups/restore.h"
 #include "store/volumes/replacement.h"
 
 #include <errno.h>
@@ -34,13 +35,6 @@ static int read_situation_cb(struct task *t, void *arg)
 	ret->nodes = store_hosts(store, nodes, NODES_MAX);
 	ret->can_encrypt = store_encryption_is_active(store);
 	return 0;
-}
-
-/* Turns any error but -ECANCELED into -EINVAL, so that a change that the leader has refused fails the job. A superseded
- * attempt is refused too, but its report is ignored anyway. */
-static int as_permanent(int rc)
-{
-	return rc < 0 && rc != -ECANCELED ? -EINVAL : rc;
 }
 
 /* ---- creating the VM ---- */
@@ -107,11 +101,20 @@ static int submit_definition(struct task *t, const struct arg *args)
 	return as_permanent(rc);
 }
 
+void restore_add_source(const struct task *t, const char *volume, uint32_t disk, struct buf *ret)
+{
+	struct command_restore_source source = {.disk = disk};
+
+	memcpy(source.job, t->job.id, sizeof source.job);
+	text_fit(source.name, sizeof source.name, volume);
+	message_encode(&command_restore_source_type, &source, ret);
+}
+
 int restore_define(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
 		   const struct buf *files)
 {
 	struct command_restore_begin begin = {.attempt = t->job.attempt};
-	struct buf documents = {0}, images = {0}, encoded = {0};
+	struct buf documents = {0}, images = {0}, encoded = {0}, source = {0};
 	struct pack p = {.out = &documents};
 	node_set_t holders = t->backups->builtin_ops->shadow_nodes(t, point);
 	int rc;
@@ -126,22 +129,28 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	pack_end(&p);
 	begin.start |= t->spec.instant == BACKUP_INSTANT_START;
 	message_encode(&command_restore_begin_type, &begin, &encoded);
+	if (point->disk)
+		restore_add_source(t, begin.volumes, point->disk, &source);
 	if (rc == 0)
 		rc = submit_definition(t, ARGS(ARG_BIN("commands", files->data, files->len),
 					       ARG_IF(holders, ARG_U64("preferred_nodes", holders)),
 					       ARG_COPY("isolation", unpack_key(point->definition.root, "isolation")),
 					       ARG_PACKED("documents", &documents),
 					       ARG_IF(t->spec.instant, ARG_BOOL("instant", true)),
+					       ARG_IF(source.len, ARG_BIN("source", source.data, source.len)),
 					       ARG_BIN("begin", encoded.data, encoded.len)));
 	buf_free(&documents);
 	buf_free(&images);
 	buf_free(&encoded);
+	buf_free(&source);
 	return rc;
 }
 
 /* Finds how the restored VM will differ from its original, and adds that to @changes and to the task's warning. */
 static int find_differences(struct task *t, struct opened_point *point, struct definition_changes *changes)
 {
+	if (t->spec.disk[0])
+		return 0;
 	if (point_skipped(point)->set)
 		task_warn(t, "restored blank, because of `backup: false`: %s",
 			  skipped_describe(point_skipped(point)).text);
@@ -154,6 +163,8 @@ static int create_vm(struct task *t, struct definition_changes *changes, bool ca
 	struct opened_point point;
 	int rc = point_open(t, &point);
 
+	if (rc == 0 && t->spec.disk[0])
+		rc = point_keep_disk(t, &point);
 	if (rc == 0 && changes->encryption != BACKUP_DECRYPT)
 		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
 					     "restore to plain volumes with --decrypt", &t->error);
@@ -186,25 +197,6 @@ static int repeat_warnings(struct task *t, struct definition_changes *changes)
 
 /* ---- filling ---- */
 
-/* A point whose data the disks are known to contain. That holds only while each disk keeps the primary noted here. */
-struct held {
-	char point[DIGEST_BYTES_MAX];
-	uint32_t primary_since[VM_DISKS_MAX];
-};
-
-/* The unfilled disks of the job whose primary is this node. */
-struct fill {
-	usec_t deadline;
-	struct held held;
-	bool is_resumed; /* an earlier attempt may have written to new disks */
-	size_t n;
-	struct repository_disk disks[VM_DISKS_MAX];
-	struct command_restore_filled filled[VM_DISKS_MAX];
-	bool has_data; /* the point has data for some disk; the other disks have an empty name */
-	bool has_others;
-	bool may_have_written;
-};
-
 /* Returns whether @v has no known damage, and a second replica in sync that can repair a bad block (V39). A rollback
  * then need not read the blocks that it does not change. */
 static bool can_repair_itself(const struct store_volume *v)
@@ -216,7 +208,7 @@ static bool can_repair_itself(const struct store_volume *v)
 	return in_sync > 1 && !v->findings.damage.unreadable && !v->findings.damage.undecided;
 }
 
-static struct command_restore_filled filled_command(const struct task *t, const struct store_volume *v)
+struct command_restore_filled fill_command(const struct task *t, const struct store_volume *v)
 {
 	struct command_restore_filled filled = {.attempt = t->job.attempt, .primary_since = v->primary_since};
 
@@ -231,11 +223,12 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 	struct repository_disk *disk = &fill->disks[fill->n];
 	int position = backup_job_disk(&t->spec, row->disk);
 
-	fill->filled[fill->n++] = filled_command(t, v);
+	fill->filled[fill->n++] = fill_command(t, v);
 	*disk = (struct repository_disk){.holds = row->is_new ? REPOSITORY_HOLDS_ZEROES : REPOSITORY_HOLDS_ANYTHING};
 	if (row->is_new && fill->is_resumed)
 		disk->holds = REPOSITORY_HOLDS_PART;
-	if (fill->held.point[0] && fill->held.primary_since[row->disk] == v->primary_since && can_repair_itself(v))
+	if (fill->held.point[0] && fill->held.disks >> row->disk & 1 &&
+	    fill->held.primary_since[row->disk] == v->primary_since && can_repair_itself(v))
 		disk->holds = REPOSITORY_HOLDS_PREVIOUS;
 	if (position >= 0)
 		operation_disk_name((size_t)position, disk->name);
@@ -365,13 +358,13 @@ static int write_disks(struct task *t, struct fill *fill)
 	return rc;
 }
 
-static void add_filled(const struct fill *fill, struct buf *ret)
+void fill_add_commands(const struct fill *fill, struct buf *ret)
 {
 	for (size_t i = 0; i < fill->n; i++)
 		message_encode(&command_restore_filled_type, &fill->filled[i], ret);
 }
 
-static int fill_disks(struct task *t, struct fill *fill)
+int fill_disks(struct task *t, struct fill *fill)
 {
 	int rc = find_disks(t, fill);
 
@@ -379,7 +372,7 @@ static int fill_disks(struct task *t, struct fill *fill)
 		rc = write_disks(t, fill);
 	if (rc < 0)
 		return rc;
-	add_filled(fill, &t->effect);
+	fill_add_commands(fill, &t->effect);
 	return fill->has_others ? -EREMOTE : 0;
 }
 
@@ -418,174 +411,4 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 		rc = repeat_warnings(t, &all);
 	}
 	return rc < 0 ? rc : restore_fill(t, situation.has_begun);
-}
-
-/* ---- rollback ---- */
-
-struct comparison {
-	struct opened_point *point;
-	struct command_restore_begin begin;
-	struct held *held;
-	struct buf unlock; /* commands that unlock the disks that the rollback does not write */
-	bool is_incomplete;
-};
-
-/* Checks that the VM is stopped and fits the point, and prepares the commands that lock its disks. */
-static int compare_cb(struct task *t, void *arg)
-{
-	const struct node *node = t->backups->config.node;
-	const struct store_vm *vm = node_find_vm(node, t->spec.source.vm);
-	const struct store_volume *disks;
-	struct comparison *c = arg;
-	size_t n;
-
-	if (rollback_compare_cb(t, c->point) < 0)
-		return -EINVAL;
-	if (vm->owner || vm->spec.run)
-		return err_set(&t->error, -EINVAL, "the VM was started; stop it and repeat the command");
-	disks = node_disks(node, vm, &n);
-	for (size_t i = 0; i < n; i++) {
-		c->held->primary_since[i] = disks[i].primary_since;
-		c->is_incomplete |= store_volume_is_restoring(&disks[i]);
-		memcpy(c->begin.volumes + strlen(c->begin.volumes), disks[i].id, VOLUME_NAME_ID);
-		if (skipped_has(point_skipped(c->point), i) || container_is_files_volume(disks[i].name)) {
-			struct command_restore_filled filled = filled_command(t, &disks[i]);
-
-			message_encode(&command_restore_filled_type, &filled, &c->unlock);
-		}
-	}
-	c->begin.gen = vm->gen;
-	return 0;
-}
-
-/* Sets the bool @arg if the safety snapshot may omit unreadable sectors. That requires all replicas to be reachable and
- * in sync, because a sector counts as lost only if no replica can supply it (B20). */
-static int check_replicas_cb(struct task *t, void *arg)
-{
-	const struct backups_config *config = &t->backups->config;
-	const struct store_vm *vm = node_find_vm(config->node, t->spec.source.vm);
-	size_t n = 0;
-	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
-	bool *has_all = arg;
-
-	*has_all = true;
-	for (size_t i = 0; i < n; i++) {
-		*has_all &= !disks[i].findings.damage.undecided;
-		for (const struct store_replica *r = disks[i].members; r < disks[i].members + disks[i].n_members; r++)
-			*has_all &= r->leaving ||
-				    (r->in_sync && (r->node == config->self || net_peer_is_up(config->net, r->node)));
-	}
-	return 0;
-}
-
-static int take_skipping_lost(struct task *t, const char *name)
-{
-	int rc = task_call(t, check_replicas_cb, &t->skips_lost);
-
-	if (rc == 0)
-		rc = take_point(t, name);
-	if (rc < 0 || !t->lost_bytes)
-		return rc;
-	task_warn(t, "snapshot '%s' lacks %llu KiB that were unreadable", name,
-		  (unsigned long long)t->lost_bytes >> 10);
-	rc = task_call(t, check_replicas_cb, &t->skips_lost);
-	return rc < 0 || t->skips_lost
-		       ? rc
-		       : err_set(&t->error, -EINVAL,
-				 "another replica may have the unreadable sectors; check kedge volume ls");
-}
-
-/* Adds a remedy to the error of a failed safety snapshot. An isolated VM is evidence, so it cannot skip the
- * snapshot. */
-static int explain_unsaved_cb(struct task *t, void *)
-{
-	if (store_is_isolated(t->backups->config.store, t->spec.source.vm))
-		return err_wrap(&t->error, -EINVAL,
-				"save the isolated VM's content (kedge restore --as leaves it alone)");
-	return err_wrap(&t->error, -EINVAL, "save the current content%s",
-			t->spec.accept_loss ? "" : " (--accept-data-loss discards it)");
-}
-
-/* Saves the VM's current disks in this cluster's repository, even if the point is another cluster's. The snapshot's
- * name has the VM's generation @gen, so a retry reuses the snapshot unless the VM has run in between. */
-static int take_safety_snapshot(struct task *t, uint64_t gen)
-{
-	struct backup_source source = t->spec.source;
-	char name[NAME_BYTES_MAX];
-	int rc;
-
-	(void)snprintf(name, sizeof name, SAFETY_PREFIX "%.20s-%llu", t->job.id, (unsigned long long)gen);
-	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, t->backups->config.cluster);
-	rc = take_skipping_lost(t, name);
-	memcpy(t->spec.source.cluster, source.cluster, sizeof source.cluster);
-	return rc == -EINVAL ? task_call(t, explain_unsaved_cb, NULL) : rc;
-}
-
-/* Locks the VM's disks. The same entry unlocks the disks that the point leaves out, so that no attempt writes them. */
-static int commit_lock(struct task *t, struct comparison *c)
-{
-	struct buf commands = {0};
-	int rc;
-
-	memcpy(c->begin.job, t->job.id, sizeof c->begin.job);
-	memcpy(c->begin.vm, t->spec.source.vm, sizeof c->begin.vm);
-	message_encode(&command_restore_begin_type, &c->begin, &commands);
-	buf_append(&commands, c->unlock.data, c->unlock.len);
-	rc = task_commit(t, &commands);
-	buf_free(&commands);
-	return as_permanent(rc);
-}
-
-/* Checks the VM, takes the safety snapshot, and locks the disks. Sets @ret_were_intact unless an earlier rollback has
- * left the disks incomplete. */
-static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_intact)
-{
-	struct comparison c = {.begin.attempt = t->job.attempt, .held = ret_held};
-	struct opened_point point;
-	int rc = point_open(t, &point);
-	unsigned long long lost_bytes = point.show.n_points ? point.show.points[0].lost_bytes : 0;
-	struct skipped_disks skipped = *point_skipped(&point);
-
-	t->needed_disks = ~skipped.set; /* the safety snapshot has every disk that is overwritten */
-	c.point = &point;
-	if (rc == 0)
-		rc = task_call(t, compare_cb, &c);
-	point_close(&point);
-	/* For a point with lost sectors, --accept-data-loss accepts only those: the current content is still saved. */
-	if (rc == 0 && !c.is_incomplete && (!t->spec.accept_loss || lost_bytes))
-		rc = take_safety_snapshot(t, c.begin.gen);
-	if (rc == 0)
-		rc = commit_lock(t, &c);
-	buf_free(&c.unlock);
-	if (rc < 0)
-		return rc;
-	if (skipped.set)
-		task_warn(t, "not rolled back, because of `backup: false`: %s", skipped_describe(&skipped).text);
-	if (lost_bytes)
-		task_warn(t, "%llu KiB that the snapshot lacks are now zeroes", lost_bytes >> 10);
-	memcpy(ret_held->point, t->taken, sizeof ret_held->point); /* the disks still equal the safety snapshot */
-	*ret_were_intact = !c.is_incomplete;
-	return 0;
-}
-
-/* A failed rollback unlocks the disks only if this attempt has locked them, and so knows that nothing was written. */
-int restore_roll_back(struct task *t)
-{
-	struct situation situation;
-	bool were_intact = false;
-	struct fill fill = {0};
-	int rc = task_call(t, read_situation_cb, &situation);
-
-	CHECK(!t->spec.instant); /* R11: an instant rollback never writes to the VM's own disks */
-	if (rc == 0 && !situation.has_begun)
-		rc = lock_disks(t, &fill.held, &were_intact);
-	if (rc < 0)
-		return rc;
-	rc = fill_disks(t, &fill);
-	if (rc != -EINVAL)
-		return rc;
-	if (!were_intact || fill.may_have_written || fill.has_others)
-		return err_wrap(&t->error, rc, "the VM cannot start until a rollback succeeds");
-	add_filled(&fill, &t->effect);
-	return err_wrap(&t->error, rc, "the disks are unchanged");
 }

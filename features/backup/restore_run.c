@@ -61,7 +61,7 @@ int restore_run(struct task *t)
 							    .is_drill = is_drill,
 							    .drill = is_drill ? t->spec.drill : NULL});
 
-	if (is_drill)
+	if (is_drill || t->spec.disk[0] || subject_kind(t->spec.source.key.uuid) != SUBJECT_VM)
 		return rc;
 	if (rc == 0)
 		rc = task_call(t, warn_of_replicas_cb, NULL);

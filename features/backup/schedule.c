@@ -3,6 +3,7 @@
  * wanted. On the leader, it also starts drills and cleans up abandoned restores. agent/job/runner.c runs the jobs. */
 #include "features/backup/internal.h"
 #include "features/backup/drill.h"
+#include "features/backup/pause.h"
 #include "features/metrics/runs.h"
 #include "store/volumes/fetch.h"
 
@@ -73,13 +74,16 @@ static void reap(struct backups *b)
 	}
 }
 
-/* Returns whether the task @t should keep running: its query has time left, or its duty still exists. The task of a job
- * or of another module is always wanted. */
+/* Returns whether the task @t should keep running: its query has time left, or its duty exists and is not paused. The
+ * task of a job or of another module is always wanted. */
 static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
-	if (t->is_managed)
-		return true;
-	return t->deadline ? now < t->deadline : backup_plan_duty(&b->plan, &t->spec.source.key) != NULL;
+	const struct backup_duty *duty;
+
+	if (t->is_managed || t->deadline)
+		return t->is_managed || now < t->deadline;
+	duty = backup_plan_duty(&b->plan, &t->spec.source.key);
+	return duty && !backup_paused_until(&b->plan, duty, clock_cluster());
 }
 
 /* ---- proposals to the leader: one at a time, and without retries, because the next step decides again ---- */
@@ -137,7 +141,8 @@ static task_run run_of(const struct backups *b, const struct backup_duty *duty)
 
 static bool is_due(const struct backups *b, const struct backup_duty *duty, usec_t wall)
 {
-	return backup_is_due(&b->plan, duty, wall) || b->site_ops->wants_point(b, &duty->key);
+	return backup_is_due(&b->plan, duty, wall) ||
+	       (b->site_ops->wants_point(b, &duty->key) && !backup_paused_until(&b->plan, duty, wall));
 }
 
 /* Returns the due backup that this node can start and whose last attempt is the oldest, or NULL. */
@@ -240,6 +245,8 @@ static void leader_step(struct backups *b, bool has_drill)
 		b->site_ops->tidy(b, &commands);
 	if (commands.len == 0)
 		drills_tidy(b, &commands);
+	if (commands.len == 0)
+		records_make_room(b, &commands);
 	if (commands.len > 0)
 		propose(b, &commands);
 }

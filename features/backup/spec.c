@@ -40,19 +40,20 @@ static const struct message_field fields[] = {
 	F(BOOL, is_crash_consistent),
 	F(BOOL, awaits_peer),
 	F(BOOL, gives_way),
+	F(STR, disk),
 };
 static const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields),
 						    fields};
 
-/* The flags at the end are left out unless they are set (FEATURE_DEFAULT_FREEZE, FEATURE_PROCEDURE_JOBS), because the
- * previous release does not run a job that has more fields than it supports. */
+/* The fields of level 23 are left out unless one of them is set, because the previous release does not run a job that
+ * has more fields than it supports. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
 
-	CHECK(fields[type.n_fields - 3].offset == offsetof(struct backup_job, is_crash_consistent));
-	if (!job->is_crash_consistent && !job->awaits_peer && !job->gives_way)
-		type.n_fields -= 3;
+	CHECK(fields[type.n_fields - 4].offset == offsetof(struct backup_job, is_crash_consistent));
+	if (!job->is_crash_consistent && !job->awaits_peer && !job->gives_way && !job->disk[0])
+		type.n_fields -= 4;
 	message_encode(&type, job, ret);
 }
 
@@ -165,8 +166,9 @@ void backup_job_create(const char *id, const char *kind, const struct backup_job
 	text_fit(create.id, sizeof create.id, id);
 	text_fit(create.kind, sizeof create.kind, kind);
 	text_fit(create.object, sizeof create.object, is_copy ? job->name : job->source.vm);
-	(void)snprintf(create.summary, sizeof create.summary, "%.63s%s%.12s on target %.63s", job->source.vm,
-		       job->point[0] ? "@" : "", job->point, job->source.key.target);
+	(void)snprintf(create.summary, sizeof create.summary, "%.63s%s%.12s%s%.63s on target %.63s", job->source.vm,
+		       job->point[0] ? "@" : "", job->point, job->disk[0] ? " disk " : "", job->disk,
+		       job->source.key.target);
 	backup_job_encode(job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);

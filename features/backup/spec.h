@@ -76,9 +76,10 @@ struct backup_job {
 	 * restore creates a copy. */
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
 	enum backup_instant instant;
-	bool is_crash_consistent; /* the guest is not frozen, whatever its policies say */
-	bool awaits_peer;         /* a handover and a failover wait for each other (S17) */
-	bool gives_way;           /* a failover first hands over this site's version if it is in conflict */
+	bool is_crash_consistent;  /* the guest is not frozen, whatever its policies say */
+	bool awaits_peer;          /* a handover and a failover wait for each other (S17) */
+	bool gives_way;            /* a failover first hands over this site's version if it is in conflict */
+	char disk[NAME_BYTES_MAX]; /* the only disk to roll back, or to restore as the volume @name; "": all */
 };
 
 /* Appends the stored form of @job to @ret. */

@@ -249,6 +249,23 @@ void store_apply_restore_begin(struct store *s, const struct command_restore_beg
 		set_wanted(s, c->vm, true, r);
 }
 
+#define F(kind, field) MESSAGE_FIELD(struct command_restore_source, kind, field)
+static const struct message_field source_fields[] = {F(STR, job), F(STR, name), F(U32, disk)};
+const struct message_type command_restore_source_type = {COMMAND_RESTORE_SOURCE, "command_restore_source",
+							 sizeof(struct command_restore_source),
+							 ARRAY_LEN(source_fields), source_fields};
+
+void store_apply_restore_source(struct store *s, const struct command_restore_source *c, struct store_result *r)
+{
+	struct store_volume v;
+
+	if (s->level < FEATURE_DISK_RESTORE || c->disk >= VM_DISKS_MAX)
+		store_refuse(r, PROTO_E_INVALID, "a volume cannot be restored from that disk of a point");
+	else if (store_volume_must_find(s, c->name, &v, r))
+		sql_write(&s->q, "UPDATE restoring SET disk=? WHERE job=? AND volume=?", "uss", (uint64_t)c->disk,
+			  c->job, v.id);
+}
+
 /* ---- ending ---- */
 
 static bool find_unmoved(struct store *s, const char *id, uint32_t primary_since, struct store_volume *ret,

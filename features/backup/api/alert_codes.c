@@ -21,6 +21,13 @@ const struct alert_type backup_alerts[] = {
 		.resolved = "has a current backup again",
 		.object_kind = "vm",
 	},
+	[ALERT_BACKUP_PAUSED] = {
+		.code = "backup-paused", .severity = ALERT_WARNING,
+		.cause = "An admin has [paused](../guides/backups.md#pausing) the backup policy. It takes no points until the time in the text.",
+		.remedy = "wait, or end the pause with `kedge backup resume NAME`",
+		.resolved = "is no longer paused",
+		.is_advisory = true,
+	},
 	[ALERT_BACKUP_DAMAGED] = {
 		.code = "backup-damaged", .severity = ALERT_WARNING,
 		.cause = "Data is missing or corrupt in the VM's repository, so some points cannot be restored. The "

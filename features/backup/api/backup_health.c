@@ -6,6 +6,7 @@
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/alerts/troubles.h"
 #include "features/backup/api/feature.h"
+#include "features/backup/api/pause.h"
 #include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
 #include "features/backup/duties.h"
@@ -196,6 +197,21 @@ static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
 	}
 }
 
+/* Adds an alert once 80% of the repositories that the cluster can record are in use. */
+static void find_near_limit(struct trouble_list *l, const struct backup_plan *plan)
+{
+	struct trouble *alert;
+
+	if (plan->n_rows * 5 < REPOSITORIES_MAX * 4UL)
+		return;
+	alert = trouble_add(l, &core_alerts[ALERT_STATE_NEARLY_FULL], "backups",
+			    "the cluster records %zu of at most %d backup repositories; above %d, the oldest ones of "
+			    "deleted objects stay only on their targets",
+			    plan->n_rows, REPOSITORIES_MAX, BACKUP_RECORDS_KEPT);
+	text_fit(alert->remedy, sizeof alert->remedy,
+		 "delete unneeded backups with `kedge backup rm`, and set keep-erased in the backup policies");
+}
+
 /* Adds an alert if @policy names a VM that does not exist, or if its match-labels select no VM. */
 static void find_unmatched(struct trouble_list *l, const struct backup_policy_spec *policy, bool labels_match)
 {
@@ -218,7 +234,9 @@ void backup_health_find_alerts(struct trouble_list *l)
 	target_usage_find_alerts(l);
 	for (size_t i = 0; i < plan->n_policies; i++)
 		find_unmatched(l, &plan->policies[i], plan->labels_match & 1u << i);
+	pauses_find_alerts(l);
 	uncovered_find_alerts(l);
+	find_near_limit(l, plan);
 	find_at_risk(l, plan);
 	find_orphans(l, plan);
 	restoring_find_alerts(l);

@@ -134,17 +134,20 @@ int backup_add_replacements(struct api *api, const struct msgpack_object *params
 	return rc;
 }
 
-int backup_preview_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e)
+int backup_preview_replacements(struct api *api, const struct backup_job *job, struct change *c, struct err *e)
 {
 	struct placing *placing = begin_placing(api);
 	size_t n;
-	const struct store_volume *disks = node_disks(api->node, vm, &n);
+	const struct store_volume *disks = node_disks(api->node, node_find_vm(api->node, job->source.vm), &n);
+	struct disk_name names[VM_DISKS_MAX];
+	size_t named = store_disk_names(api->store, disks, n, names);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		char name[NAME_BYTES_MAX];
 
-		if (skipped_volume(api->store, &disks[i]) || container_is_files_volume(disks[i].name))
+		if (job->disk[0] ? strcmp(job->disk, i < named ? names[i].name : FIRMWARE_DISK) != 0
+				 : skipped_volume(api->store, &disks[i]) || container_is_files_volume(disks[i].name))
 			continue;
 		(void)name_derive(name, sizeof name, "%s-before-JOB", disks[i].name);
 		rc = add_volume(api, &disks[i], name, placing, c, e);

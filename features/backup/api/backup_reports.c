@@ -7,6 +7,7 @@
 #include "agent/api/kinds.h"
 #include "features/backup/internal.h"
 #include "store/backups/backup_watch.h"
+#include "store/backups/restore.h"
 #include "store/backups/verified.h"
 #include "store/volumes/fetch.h"
 #include "store/vms/rename.h"
@@ -19,38 +20,18 @@
 /* Returns the type of the first command in @encoded, or NULL if a node may not report such a command. */
 static const struct message_type *type_of(const struct message_bin *encoded)
 {
-	static const struct message_type *const types[] = {&command_backup_claim_type,
-							   &command_backup_commit_type,
-							   &command_backup_note_type,
-							   &command_backup_handoff_type,
-							   &command_restore_begin_type,
-							   &command_restore_filled_type,
-							   &command_restore_end_type,
-							   &command_job_create_type,
-							   &command_job_update_type,
-							   &command_image_held_type,
-							   &command_vm_want_type,
-							   &command_site_put_type,
-							   &command_site_ask_type,
-							   &command_site_drop_type,
-							   &command_snapshot_copies_type,
-							   &command_resource_put_type,
-							   &command_resource_expect_type,
-							   &command_resource_own_type,
-							   &command_project_enter_type,
-							   &command_image_add_type,
-							   &command_image_uefi_type,
-							   &command_backup_watch_type,
-							   &command_site_report_type,
-							   &command_resource_delete_type,
-							   &command_resource_edit_type,
-							   &command_project_move_type,
-							   &command_volume_delete_type,
-							   &command_volume_rename_type,
-							   &command_spec_type,
-							   &command_restore_fetched_type,
-							   &command_backup_slices_type,
-							   &command_vm_delete_type};
+	static const struct message_type *const types[] = {
+		&command_backup_claim_type,    &command_backup_commit_type, &command_backup_note_type,
+		&command_backup_handoff_type,  &command_restore_begin_type, &command_restore_filled_type,
+		&command_restore_source_type,  &command_restore_end_type,   &command_job_create_type,
+		&command_job_update_type,      &command_image_held_type,    &command_vm_want_type,
+		&command_site_put_type,        &command_site_ask_type,      &command_site_drop_type,
+		&command_snapshot_copies_type, &command_resource_put_type,  &command_resource_expect_type,
+		&command_resource_own_type,    &command_project_enter_type, &command_image_add_type,
+		&command_image_uefi_type,      &command_backup_watch_type,  &command_site_report_type,
+		&command_resource_delete_type, &command_resource_edit_type, &command_project_move_type,
+		&command_volume_delete_type,   &command_volume_rename_type, &command_spec_type,
+		&command_restore_fetched_type, &command_backup_slices_type, &command_vm_delete_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
@@ -237,6 +218,8 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 		return rc;
 	add_isolation(params, begin.vm, c);
 	change_add(c, &command_restore_begin_type, &begin);
+	if (unpack_key(params, "source") && add_commands(unpack_key(params, "source"), c, e) < 0)
+		return e->code;
 	if (backup_wants_instant(params)) {
 		struct command_restore_fetch fetch = {0};
 

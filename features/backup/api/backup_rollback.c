@@ -13,6 +13,7 @@
 
 const struct param params_backup_rollback[] = {
 	POINT_PARAMS,
+	{"disk", PARAM_STRING, .help = "roll back only the disk with this name", .level = FEATURE_DISK_RESTORE},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "do not save the current content as a snapshot first"},
 	{"dry_run", PARAM_BOOLEAN, .help = "only check that the point fits the VM, which may still be running"},
 	{"instant", PARAM_BOOLEAN, .help = "start the VM at once on new disks, and keep the former ones as volumes"},
@@ -38,7 +39,8 @@ static int read_rollback(struct api *api, const struct msgpack_object *params, s
 	const char *name = ret->source.vm;
 	const struct store_vm *vm;
 
-	if (backup_read_point(api, params, ret, e) < 0)
+	if (backup_read_point(api, params, ret, e) < 0 ||
+	    backup_read_name(params, "disk", ret->disk, sizeof ret->disk, e) < 0)
 		return e->code;
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
 	if (subject_kind(ret->source.key.uuid) == SUBJECT_VOLUME)
@@ -124,7 +126,10 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 	if (check_stopped(node_find_vm(api->node, job.source.vm), NULL) < 0)
 		effect_add(c->effects, EFFECT_BLOCKED, "vm", job.source.vm, "must be stopped first");
 	if (job.instant)
-		rc = backup_preview_replacements(api, node_find_vm(api->node, job.source.vm), c, e);
+		rc = backup_preview_replacements(api, &job, c, e);
+	else if (job.disk[0])
+		effect_add(c->effects, EFFECT_REPLACE, "vm", job.source.vm,
+			   "has its disk %s overwritten; the content is saved first", job.disk);
 	else
 		effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
 			   "has its disks overwritten; their content %s",

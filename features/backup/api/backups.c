@@ -9,6 +9,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
+#include "features/backup/pause.h"
 #include "features/backup/skipped.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/backups/backup_watch.h"
@@ -144,7 +145,7 @@ struct backup_row {
 	const struct store_repository *row;
 	char path[BACKUP_PATH_BYTES];
 	bool exists, is_scheduled, is_overdue;
-	usec_t next_run, next_drill, verified_since, pruned;
+	usec_t paused_until, next_run, next_drill, verified_since, pruned;
 	uint32_t failures;
 	const char *problem, *hold, *prune_error, *earlier_retention;
 	struct drill_row drill;
@@ -160,6 +161,7 @@ static const struct result_key backup_keys[] = {
 	{"repository", RESULT_STRING, FROM(path)},
 	{"scheduled", RESULT_BOOLEAN, FROM(is_scheduled)},
 	{"overdue", RESULT_BOOLEAN, FROM(is_overdue)},
+	{"paused_until", RESULT_TIME | OR_ABSENT, FROM(paused_until), .help = "while all of its policies are paused"},
 	{"next_run", RESULT_TIME | OR_NULL, FROM(next_run), COLUMN(5, "NEXT")},
 	{"next_drill", RESULT_TIME | OR_NULL, FROM(next_drill)},
 	{"points", RESULT_INTEGER, VIA(row, points), COLUMN(3, "POINTS")},
@@ -245,6 +247,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 				.exists = subject_exists(api->store, api->node, row),
 				.is_scheduled = duty != nullptr,
 				.is_overdue = duty && backup_is_overdue(plan, duty, now),
+				.paused_until = duty ? backup_paused_until(plan, duty, now) : 0,
 				.next_run = duty ? backup_next_run(plan, duty, now) : 0,
 				.next_drill = duty ? backup_next_drill(plan, duty, now) : 0,
 				.verified_since = store_verified_since(api->store, row, now),

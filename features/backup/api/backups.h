@@ -13,10 +13,9 @@ struct backup_duty;
 struct backup_job;
 struct trouble_list;
 
-extern const struct result point_job_result, backup_list_result, backup_key_result, backup_applied_result,
-	backup_release_result;
+extern const struct result backup_list_result, backup_key_result, backup_applied_result, backup_release_result;
 
-/* ---- backup_jobs.c, backup_rollback.c, dry_run.c: the methods that create backup jobs, and their dry runs ---- */
+/* ---- backup_jobs.c, backup_restore.c, backup_rollback.c, dry_run.c: the methods that create jobs ---- */
 
 /* clang-format off */
 #define POINT_PARAMS \
@@ -30,6 +29,9 @@ bool backup_wants_instant(const struct msgpack_object *params);
 /* Reads the restore point that POINT_PARAMS name into @ret. Fails with PROTO_E_NOT_FOUND if the caller may not use the
  * point's repository. */
 int backup_read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
+
+/* Fills in @ret for the VM in the parameter `name`. Fails unless the VM exists and has disks that can be backed up. */
+int backup_read_vm(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
 
 /* Validates the parameters of a method, and fills in @ret, the spec of the job that the method creates. */
 typedef int (*job_planner)(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
@@ -166,8 +168,8 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 
 /* Handles backup.define for an instant rollback: creates a new volume for each disk that `replace` lists (R11). */
 int backup_add_replacements(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
-/* Plans the new volumes for the dry run of an instant rollback of @vm, and reports each replaced disk as an effect. */
-int backup_preview_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e);
+/* Plans the new volumes for the dry run of the instant rollback @job, and reports each replaced disk as an effect. */
+int backup_preview_replacements(struct api *api, const struct backup_job *job, struct change *c, struct err *e);
 
 /* ---- backup_holds.c, and the helpers of backup_destroy.c that select repositories ---- */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The metrics of backups. */
-#include "features/backup/api/feature.h"
+#include "features/backup/api/pause.h"
 #include "features/backup/backup.h"
 #include "features/backup/skipped.h"
 #include "store/backups/backup_watch.h"
@@ -13,6 +13,7 @@ enum {
 	M_backup_points,
 	M_backup_last_point_timestamp_seconds,
 	M_backup_next_run_timestamp_seconds,
+	M_backup_paused_until_timestamp_seconds,
 	M_backup_on_hold,
 	M_backup_skipped_disks,
 	M_backup_stored_bytes,
@@ -38,6 +39,9 @@ const struct metric backup_metrics[] = {
 	[M_backup_next_run_timestamp_seconds] = {"kedge_backup_next_run_timestamp_seconds", "gauge",
 						 "When the next backup is due, in Unix time.",
 						 .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_paused_until_timestamp_seconds] =
+		{"kedge_backup_paused_until_timestamp_seconds", "gauge",
+		 "When the pause of a backup policy ends, in Unix time; otherwise absent.", .labels = {"policy"}},
 	[M_backup_on_hold] = {"kedge_backup_on_hold", "gauge",
 			      "1 while points are on hold after an unusual backup; otherwise absent.",
 			      .labels = {"vm", "target"}, .object_kind = "vm"},
@@ -141,6 +145,7 @@ void backup_collect(struct api *api, struct buf *out)
 			   metric_seconds(backup_next_run(plan, &plan->duties[i], clock_cluster())));
 	target_usage_collect(api, out, &backup_metrics[M_backup_target_bytes],
 			     &backup_metrics[M_backup_target_free_bytes]);
+	pauses_collect(api, out, &backup_metrics[M_backup_paused_until_timestamp_seconds]);
 	restoring_collect(api, out, &backup_metrics[M_restore_absent_bytes]);
 	free(rows);
 }

@@ -6,6 +6,7 @@
 #include "agent/api/requests/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/ownership.h"
+#include "features/backup/api/pause.h"
 #include "features/backup/api/target_changes.h"
 #include "features/backup/backup.h"
 #include "features/backup/browse/results.h"
@@ -52,6 +53,12 @@ static const struct method methods[] = {
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,
 	 .change = method_backup_release, .result = &backup_release_result,
 	 .summary = "Release the points that an unusual backup holds"},
+	{"backup.pause", METHOD_DERIVED, VERB_ADMINISTER, BACKUP_POLICY_KIND, params_backup_pause, .is_strict = true,
+	 .change = method_backup_pause, .result = &backup_pause_result,
+	 .summary = "Pause backup policies for a time"},
+	{"backup.resume", METHOD_DERIVED, VERB_ADMINISTER, BACKUP_POLICY_KIND, params_backup_resume, .is_strict = true,
+	 .change = method_backup_resume, .result = &backup_pause_result,
+	 .summary = "End the pause of backup policies"},
 	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,
 	 .list = method_backup_list, .result = &backup_list_result, .scope = SCOPE_FILTERED,
 	 .summary = "List the backups"},

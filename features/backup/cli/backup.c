@@ -86,7 +86,7 @@ static int run_job(const struct args *args, const char *method, const struct arg
 #define ENCRYPTION_ARG(args) ARG_IF((args)->encrypt || (args)->decrypt, ARG_BOOL("encrypted", (args)->encrypt))
 #define ROLLBACK_ARGS(args, point)                                                               \
 	POINT_ARGS(point), ARG_IF((args)->accept_data_loss, ARG_BOOL("accept_data_loss", true)), \
-		ARG_IF(option_flag(args, "--instant"), ARG_BOOL("instant", true))
+		ARG_IF(option_flag(args, "--instant"), ARG_BOOL("instant", true)), ARG_STR("disk", (args)->disk)
 
 /* Backs up the command's VM, or takes a snapshot if the name @snapshot is not NULL. */
 static int take_backup(const struct args *args, const char *snapshot, struct err *e)
@@ -199,21 +199,25 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 	char done[300];
 	bool is_instant = option_flag(args, "--instant"), is_stopped = copy && !is_instant;
 	int rc = backup_find_named_point(args, &point, e);
+	bool is_volume = rc == 0 && (args->disk || strchr(point.vm, ':'));
 
 	if (rc < 0)
 		return rc;
-	if (copy && strchr(point.vm, ':'))
+	if (copy && args->disk)
+		(void)snprintf(done, sizeof done, "disk %.63s restored from %s as volume %.63s", args->disk, point.time,
+			       copy);
+	else if (copy && is_volume)
 		(void)snprintf(done, sizeof done, "restored from %s as volume %.63s", point.time, copy);
 	else
 		(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
 			       is_stopped ? "; to start it: kedge vm start " : "", is_stopped ? copy : "");
 	return run_last_job(args, "backup.restore",
-			    ARGS(POINT_ARGS(&point), ARG_STR("as", copy),
+			    ARGS(POINT_ARGS(&point), ARG_STR("as", copy), ARG_STR("disk", args->disk),
 				 ARG_IF(point.is_renamed, ARG_STR("vm", point.vm)), ARG_STR("network", args->network),
 				 ENCRYPTION_ARG(args),
 				 ARG_IF(option_flag(args, "--ignore-policies"), ARG_BOOL("ignore_policies", true)),
 				 ARG_IF(is_instant, ARG_BOOL("instant", true))),
-			    copy && !strchr(point.vm, ':') ? copy : point.vm, done, warnings, e);
+			    copy && !is_volume ? copy : point.vm, done, warnings, e);
 }
 
 int command_restore(const struct args *args, struct err *e)
@@ -279,16 +283,21 @@ static int check_rollback(const struct args *args, const struct point *point, st
 {
 	struct rpc_answer answer = {0};
 	struct args plain = *args;
+	char warning[CELL_BYTES];
 	int rc;
 
 	plain.previews = false;
 	rc = ask_call(&plain, ASK_CHANGE, "backup.rollback",
 		      ARGS(ROLLBACK_ARGS(args, point), ARG_BOOL("dry_run", true)), &answer, e);
 	if (rc == 0) {
+		if (*text_of(answer.result, "warning", warning, sizeof warning))
+			print_warning("%s", warning);
 		rc = ask_call(args, ASK_DRY_RUN, "backup.rollback", ARGS(ROLLBACK_ARGS(args, point)), &answer, e);
 	}
 	if (rc == 0) {
-		if (!args->json)
+		if (!args->json && args->disk)
+			(void)printf("vm %s: its disk %s would return to %s\n", point->vm, args->disk, point->time);
+		else if (!args->json)
 			(void)printf("vm %s: its disks would return to %s%s%s\n", point->vm, point->time,
 				     point->skipped[0] ? ", except " : "", point->skipped);
 		rc = dry_run_report(args, answer.result, e);
@@ -300,12 +309,13 @@ static int check_rollback(const struct args *args, const struct point *point, st
 int command_snapshot_rollback(const struct args *args, struct err *e)
 {
 	struct point point;
-	char done[200];
+	char done[300];
 	int rc = find_point(args, args->words[0], args->words[1], &point, e);
 
 	if (rc < 0)
 		return rc;
-	(void)snprintf(done, sizeof done, "rolled back to %s%s", point.time,
+	(void)snprintf(done, sizeof done, "%s%.63s%srolled back to %s%s", args->disk ? "disk " : "",
+		       args->disk ? args->disk : "", args->disk ? " " : "", point.time,
 		       option_flag(args, "--instant") ? "; the volumes *-before-* have the previous content"
 		       : args->accept_data_loss       ? ""
 						      : "; the snapshot before-rollback-* has the previous content");

@@ -80,6 +80,9 @@ int command_backup_fetch(const struct args *args, struct err *e);
 int command_site_rebuild(const struct args *args, struct err *e);
 /* Runs `kedge backup release`, which lets old backups expire again after an unusual backup has put them on hold. */
 int command_backup_release(const struct args *args, struct err *e);
+/* Run `kedge backup pause` and `kedge backup resume`, which stop and continue the schedules of policies. */
+int command_backup_pause(const struct args *args, struct err *e);
+int command_backup_resume(const struct args *args, struct err *e);
 /* Runs `kedge backup rm`, which deletes all backups of a deleted VM from one target. */
 int command_backup_rm(const struct args *args, struct err *e);
 

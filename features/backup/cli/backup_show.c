@@ -107,12 +107,21 @@ static void add_normal_state(struct table *t, const struct msgpack_object *row)
 		   skipped);
 }
 
+static bool has_damage(const struct msgpack_object *row)
+{
+	char text[CELL_BYTES];
+
+	return *text_of(row, "damage", text, sizeof text) != '\0';
+}
+
 /* Adds the STATE cell, which shows the most serious problem of the repository @row. */
 static void add_state(struct table *t, const struct msgpack_object *row)
 {
 	char text[CELL_BYTES];
 
-	if (*text_of(row, "error", text, sizeof text))
+	if (*text_of(row, "paused_until", text, sizeof text) && !has_damage(row))
+		table_cell(t, "paused until %s", time_localize(text, sizeof text));
+	else if (*text_of(row, "error", text, sizeof text))
 		table_cell(t, "%s: %s", flag_of(row, "overdue") ? "overdue" : "failing", text);
 	else if (*text_of(row, "damage", text, sizeof text))
 		table_cell(t, "damaged: %s", text);

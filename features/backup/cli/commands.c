@@ -2,6 +2,7 @@
  * The commands and options for backups and snapshots. */
 #include "cli/feature.h"
 #include "features/backup/cli/backup.h"
+#include "features/backup/kinds/backup_policy.h"
 #include "features/backup/kinds/backup_target.h"
 
 static const struct command site_commands[] = {
@@ -64,6 +65,15 @@ static const struct command backup_commands[] = {
 	 "  kedge backup ls web             # the points of a VM\n"
 	 "  kedge backup ls --target nas    # the VMs on a target, also those of other clusters",
 	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
+	{"backup pause", "[POLICY] --for DURATION [--target NAME] [--reason TEXT] [--dry-run]",
+	 "pause scheduled backups for a time",
+	 "  kedge backup pause --for 8h --reason \"new NAS\"\n"
+	 "Without POLICY or --target, all policies pause except those for snapshots inside the cluster. A scheduled\n"
+	 "backup that is running stops. The pause ends by itself, after at most 90 days; repeat the command to\n"
+	 "change its end. kedge status shows it, and its time does not count towards backup-overdue.",
+	 "--for --target --reason --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, command_backup_pause},
+	{"backup resume", "[POLICY] [--target NAME] [--dry-run]", "end a pause of scheduled backups now", "",
+	 "--target --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, command_backup_resume},
 	{"backup verify", "VM [--target NAME] [--detach]", "read and check all backups of a VM", "",
 	 "--target --detach", 1, command_backup_verify},
 	{"backup prune", "VM [--target NAME] [--shorten] [--accept-data-loss] [--yes] [--detach] [--dry-run]",
@@ -126,11 +136,12 @@ static const struct command backup_commands[] = {
 	 "backups of another cluster, such as a lost one. --bandwidth limits the bytes per second, as in 5MiB.",
 	 "--cluster --bandwidth --detach", 2, command_backup_target_copy},
 	{"restore",
-	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] "
-	 "[--instant] [--ignore-policies] [--detach]",
-	 "recreate a VM from a backup",
+	 "VM[@POINT] [--as NAME] [--disk NAME] [--network NAME|none] [--target NAME] [--cluster ID] "
+	 "[--encrypt|--decrypt] [--instant] [--ignore-policies] [--detach]",
+	 "recreate a VM, or one of its disks, from a backup",
 	 "  kedge restore web\n"
 	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
+	 "  kedge restore web --disk data --as old-data    # one disk, as a volume\n"
 	 "  kedge restore volume:archive\n"
 	 "POINT is a snapshot, an ID, or a time, which selects the last point up to it. The default is\n"
 	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
@@ -139,7 +150,7 @@ static const struct command backup_commands[] = {
 	 "and from its start the restore can neither fail nor be cancelled.\n"
 	 "A volume is encrypted if its source was, or all new ones are; --encrypt and --decrypt override that.\n"
 	 "With --ignore-policies, an admin restores a point that a policy denies.",
-	 "--as --network --target --cluster --encrypt --decrypt --instant --ignore-policies --detach", 1,
+	 "--as --disk --network --target --cluster --encrypt --decrypt --instant --ignore-policies --detach", 1,
 	 command_restore},
 	{"snapshot create", "VM...|--label LABEL NAME [--target NAME] [--freeze|--crash-consistent] [--detach]",
 	 "take a snapshot of a VM",
@@ -149,14 +160,17 @@ static const struct command backup_commands[] = {
 	{"snapshot ls", "[VM] [--target NAME]", "list the snapshots of one VM, or of all", "", "--target",
 	 1 | MAY_LACK_LAST, command_snapshot_ls},
 	{"snapshot rollback",
-	 "VM POINT [--target NAME] [--cluster ID] [--instant] [--accept-data-loss] [--dry-run] [--detach]",
+	 "VM POINT [--disk NAME] [--target NAME] [--cluster ID] [--instant] [--accept-data-loss] [--dry-run] "
+	 "[--detach]",
 	 "return the disks of a stopped VM to a snapshot or point",
 	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
 	 "not change. --accept-data-loss skips that snapshot, for storage that is full or read-only.\n"
 	 "--instant starts the VM at once on new disks, which are restored from a backup target while it\n"
 	 "runs. The former disks stay as the volumes NAME-before-JOB until you delete them.\n"
+	 "--disk rolls back only that disk. Disks that were added after the point stay as they are.\n"
 	 "--dry-run checks that the VM has the point's disks, also while it runs.",
-	 "--target --cluster --instant --accept-data-loss --dry-run --detach", 2 | PREVIEWS, command_snapshot_rollback},
+	 "--disk --target --cluster --instant --accept-data-loss --dry-run --detach", 2 | PREVIEWS,
+	 command_snapshot_rollback},
 	{"snapshot rm", "VM NAME [--target NAME] [--detach] [--dry-run]", "delete a snapshot",
 	 "An administrator can also delete any other point by its ID.", "--target --detach --dry-run",
 	 2 | ERASES | PREVIEWS, command_snapshot_rm},
@@ -182,6 +196,8 @@ static const struct cli_option cli_options[] = {
 	{.name = "--at", .has_value = true},
 	{.name = "--key", .has_value = true, .before = "--to"},
 	{.name = "--target", .has_value = true},
+	{.name = "--for", .has_value = true},
+	{.name = "--reason", .has_value = true},
 	{.name = "--as", .has_value = true, .before = "--configuration"},
 	{.name = "--console", .has_value = true, .before = "--configuration"},
 	{0},
@@ -192,7 +208,8 @@ static const struct cli_section cli_sections[] = {
 	{0},
 };
 
-static const struct cli_kind cli_kinds[] = {{&backup_target_kind, .added = {"problem"}}, {0}};
+static const struct cli_kind cli_kinds[] = {
+	{&backup_target_kind, .added = {"problem"}}, {&backup_policy_kind, .added = {"paused_until"}}, {0}};
 
 static const struct cli_report reports[] = {{"cluster/backups.json", "backup.list"}, {0}};
 

@@ -126,7 +126,7 @@ static const struct field fields[] = {
 	{"keep", "the points to keep, besides the newest one and snapshots; if omitted, all are kept",
 	 GROUP(keep, keep_kind), .in_specs = true},
 	{"keep-erased",
-	 "how long the backups of erased members of VM sets and of removed images stay; 0s means forever",
+	 "how long the backups of deleted volumes, removed images and erased members of VM sets stay; 0s means forever",
 	 DURATION(keep_erased), .max = 3660 * DAY, .preset = "0s", .in_specs = true},
 	{"hold-unusual",
 	 "after a backup that looks like ransomware, raise an alert and keep all earlier points; snapshots inside the "

@@ -7,9 +7,10 @@
 #include "base/calendar.h"
 #include "proto/resource/spec.h"
 
-#define BACKUP_POLICIES_MAX      32
-#define BACKUP_POLICY_VMS_MAX    64
-#define BACKUP_CONSOLE_BYTES_MAX 128
+#define BACKUP_POLICIES_MAX       32
+#define BACKUP_POLICY_VMS_MAX     64
+#define BACKUP_CONSOLE_BYTES_MAX  128
+#define BACKUP_PAUSE_REASON_BYTES 101
 
 /* The retention: how many of the newest backups to keep, and for how many hours, days and so on to keep the last backup
  * of each. */
@@ -26,6 +27,12 @@ struct backup_drill {
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	usec_t timeout;
 	usec_t goal; /* the longest restore and boot that raises no alert; 0: not set */
+};
+
+/* The last pause of a policy, which its status stores. The times are 0 if it never had one. */
+struct backup_pause {
+	usec_t since, until;
+	char by[NAME_BYTES_MAX], reason[BACKUP_PAUSE_REASON_BYTES];
 };
 
 struct backup_policy_spec {
@@ -49,6 +56,8 @@ struct backup_policy_spec {
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
+
+	struct backup_pause pause; /* no field: backup_plan_refresh() adds it */
 };
 
 /* [any] Returns whether the policy's `include` lists @what: "configuration", "volumes" or "images". */

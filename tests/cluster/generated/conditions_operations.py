@@ -21,6 +21,7 @@ EXEMPT = {
                                       fleet-site.token fleet-site.resume fleet-rollout.approve fleet-rollout.retry
                                       fleet.revoke fleet.cancel_revocation
                                       compliance.scan node.check_updates""",
+    "It concerns a policy, whatever the condition of its VMs": "backup.pause backup.resume",
     "It needs a spare disk": "node.create_pool node.mount_pool",
     "It powers a machine off or on": "node.reboot node.shutdown site.reboot site.cancel_reboot node.sleep node.wake",
     "It changes the members, which the conditions do": """node.remove node.evacuate node.address token.seed
@@ -352,6 +353,12 @@ def delete_snapshot(v):
 def roll_back(v):
     v.do("snapshot rollback {vm} before")
     assert any(name.startswith("before-rollback-") for name in snapshots(v))
+    v.expect_content("{vm}.root")
+
+
+@row("backup.rollback", before=(SNAPSHOT,), second_disk=True)
+def roll_back_disk(v):
+    v.do("snapshot rollback {vm} before --disk root")
     v.expect_content("{vm}.root")
 
 

@@ -61,6 +61,7 @@ POINT_CALLS: list[tuple[str, str, Json]] = [
     (r"snapshot rollback (?P<name>\S+) (?P<at>\S+)( --target (?P<target>\S+))?", "backup.rollback", {}),
     (r"snapshot rollback (?P<name>\S+) (?P<at>\S+) --target (?P<target>\S+) --instant", "backup.rollback",
      {"instant": True}),
+    (r"snapshot rollback (?P<name>\S+) (?P<at>\S+) --disk (?P<disk>\S+)", "backup.rollback", {}),
     (r"vm clone (?P<name>\S+)@(?P<at>\S+) (?P<as>\S+)", "backup.restore", {}),
     (r"restore (?P<name>\S+)( --as (?P<as>\S+))? --target (?P<target>\S+)", "backup.restore", {}),
     (r"restore (?P<name>\S+) --as (?P<as>\S+) --target (?P<target>\S+) --instant", "backup.restore",

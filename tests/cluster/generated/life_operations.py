@@ -326,7 +326,7 @@ def roll_back(a):
     point = a.random.choice(require([name for name in ledger.points if name != TARGET]))
     a.kedge("vm", "stop", vm, "--wait")
     ledger.roll_back(point)
-    a.kedge("snapshot", "rollback", vm, point)
+    a.kedge("snapshot", "rollback", vm, point, *a.random.choice(((), ("--disk", "root"))))
     ledger.undone -= ledger.points[point]
 
 

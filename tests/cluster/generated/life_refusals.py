@@ -28,8 +28,6 @@ RULES = [
     Rule("vm move", (CONFLICT,), "only a running VM", FAULT),
     # P3: its disk is new, or is changing its pool, and the other replica is not complete yet.
     Rule("node drain", (CONFLICT,), "no available node has all of its disks", ALWAYS),
-    # The administrator has added a disk since the snapshot, and a rollback would leave it with later content.
-    Rule("snapshot rollback", (CONFLICT,), r"disk '\w+\.data' is not in the point", ALWAYS),
     # P8: a member that was stolen would get the new key.
     Rule("cert rotate-ca", (CONFLICT,), r"n\d is down\. If it was stolen", ONE_ABSENT),
     Rule("cert rotate-ca", (NOT_YET,), "the rotation continues", FAULT),

@@ -34,7 +34,7 @@ SYSTEMS = "v1", "v2"  # images for system disks
 IMAGES = ".img", ".pool"  # of the two pools
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
-JOB_REFUSALS = re.compile(r"which holds the snapshots, is down|is not in the point|"
+JOB_REFUSALS = re.compile(r"which holds the snapshots, is down|"
                           r"backup(-clone)? of \S+ failed: the VM was deleted")
 RECORDED = re.compile(r'^kedge_alert\{code="(.*?)",severity="(.*?)",object="(.*?)"', re.M)
 ABSENCE_ALERTS = {"node-down", "node-shut-down"}

@@ -62,6 +62,38 @@ class Pages(test_instant.Case):
         b.submit("Roll back")
         self.watch(b, "till")
 
+    def test_one_disk_and_a_pause(self) -> None:
+        c = self.c
+        run(c, "vm", "kill", "till", "--wait")
+        b = self.visit("vms/till/backups")
+        b.click(selector="[aria-label^='Restore']")
+        b.fill("restore", "One disk, as a volume")
+        b.shows("A volume is created", "dialog")
+        b.submit("Restore", disk="data", name="rescued")
+        c.wait_for(lambda: [job["state"] for job in c.kedge(1, "job", "ls")["jobs"] if job["object"] == "rescued"]
+                   == ["succeeded"], test_instant.PATIENCE_S, "the disk is restored")
+        self.assertIn("rescued", run(c, "volume", "ls"))
+        b.click(selector="[aria-label^='Roll back']")
+        b.shows("All disks of till", "dialog")
+        b.wait(lambda: "data" in b.text("dialog"), "the disks are offered")
+        b.fill("disk", "data")
+        b.shows("Only the disk data", "dialog")
+        b.submit("Roll back")
+        c.wait_for(lambda: [job["state"] for job in c.kedge(1, "job", "ls")["jobs"]
+                            if job["kind"] == "backup-rollback" and " disk data " in job["summary"]] == ["succeeded"],
+                   test_instant.PATIENCE_S, "the disk is rolled back")
+        c.apply(None, "{kind: backup-policy, name: all, target: bucket, include: [none]}")
+        b.go("backup-policies")
+        b.click(selector="[aria-label='Pause all']")
+        b.submit("Pause", reason="new NAS")
+        b.shows("paused until", "main")
+        b.go("backups")
+        b.shows("new NAS", "main")
+        b.click(selector="[aria-label='Resume all']")
+        b.submit("Resume")
+        b.wait(lambda: "paused" not in b.text("main"), "the pause has ended")
+        self.assertEqual(b.errors(), [])
+
     def test_a_rebuild(self) -> None:
         old = self.c
         old.apply(None, "{kind: backup-policy, name: all, target: bucket, include: [configuration]}")

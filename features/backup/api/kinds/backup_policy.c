@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for backup policies. */
 #include "agent/api/kinds.h"
-#include "features/backup/api/feature.h"
+#include "features/backup/api/pause.h"
 #include "features/backup/kinds/backup_policy.h"
 #include "store/backups/snapshots.h"
 
@@ -51,4 +51,6 @@ const struct kind_ops backup_policy_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BACKUP_POLICIES_MAX,
 	.validate = validate,
+	.status = backup_policy_pack_status,
+	.status_result = &backup_policy_status_result,
 };

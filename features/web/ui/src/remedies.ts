@@ -3,6 +3,7 @@
 import { actionButtons, canWrite } from './actions';
 import { forSite, Remedy } from './api';
 import { adopt, backUp, downloadKey, release } from './backup/operations';
+import { resumeButton } from './backup/pause';
 import { clearErrorsButton } from './disks';
 import { Child, h } from './dom';
 import { whenRemedy } from './failure';
@@ -47,6 +48,7 @@ function controlFor(command: string, name: string, status: Status): Child {
   if (noun === 'edit') return kindNamed(verb) && canWrite(verb) && linkButton('Edit', pageOf(verb, name, 'edit'));
   if (command.startsWith('backup run')) return canWrite('vm') && changeButton('Back up now', () => backUp(name));
   if (command.startsWith('backup release')) return hasRole('admin') && changeButton('Release hold', () => release({ vm: name }));
+  if (command.startsWith('backup resume')) return resumeButton(name);
   if (command.startsWith('snapshot adopt')) return hasRole('admin') && changeButton('Use older copy', () => adopt(name));
   if (command.startsWith('vm logs')) return canWrite('vm') && linkButton('Show log', pageOf('vm', name, 'log'));
   return actionButton(noun, verb, name, status);

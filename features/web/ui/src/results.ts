@@ -98,11 +98,11 @@ export type AvailabilityReport = {
 
 export type Backup = {
   vm: string; project: string | null; vm_exists: boolean; target: string; repository: string; scheduled: boolean;
-  overdue: boolean; next_run: string | null; next_drill: string | null; points: number; newest: string | null;
-  stored_bytes: number; failures: number; error: string | null; problem: string | null; damage: string | null;
-  hold: string | null; verified: string | null; sampled: string | null; verified_since?: string | null;
-  pruned: string | null; prune_failures: number; prune_error: string | null; earlier_retention?: string | null;
-  drill: Drill | null; skipped_disks?: string[];
+  overdue: boolean; paused_until?: string; next_run: string | null; next_drill: string | null; points: number;
+  newest: string | null; stored_bytes: number; failures: number; error: string | null; problem: string | null;
+  damage: string | null; hold: string | null; verified: string | null; sampled: string | null;
+  verified_since?: string | null; pruned: string | null; prune_failures: number; prune_error: string | null;
+  earlier_retention?: string | null; drill: Drill | null; skipped_disks?: string[];
 };
 
 export type BackupApplied = {
@@ -115,6 +115,14 @@ export type BackupKey = {
 
 export type BackupList = {
   backups: Backup[]; uncovered?: Uncovered[]; outdated?: boolean;
+};
+
+export type BackupPause = {
+  policies: string[]; until?: string;
+};
+
+export type BackupPolicyStatus = {
+  paused_until?: string; paused_by?: string; pause_reason?: string;
 };
 
 export type BackupRelease = {
@@ -958,7 +966,7 @@ export type PointHolder = {
 };
 
 export type PointJobId = {
-  id?: string;
+  id?: string; warning?: string;
 };
 
 export type PointList = {
@@ -1541,17 +1549,17 @@ export type ZoneCapacity = {
 };
 
 export interface Statuses {
-  'backup-target': BackupTargetStatus; 'budget': BudgetStatus; 'device': DeviceStatus;
-  'directory-user': DirectoryUserStatus; 'encryption-policy': EncryptionPolicyStatus; 'fleet-link': FleetLinkStatus;
-  'fleet-rollout': FleetRolloutStatus; 'fleet-site': FleetSiteStatus; 'host-update': HostUpdateStatus;
-  'identity-provider': IdentityProviderStatus; 'image-source': ImageSourceStatus; 'key-provider': KeyProviderStatus;
-  'load-balancer': LoadBalancerStatus; 'maintenance-window': MaintenanceWindowStatus;
-  'management-address': ManagementAddressStatus; 'metrics-target': MetricsTargetStatus; 'network': NetworkStatus;
-  'node-profile': NodeProfileStatus; 'notification': NotificationStatus; 'ova-import': OvaImportStatus;
-  'patch-plan': PatchPlanStatus; 'policy': PolicyStatus; 'project': ProjectStatus; 'secret': SecretStatus;
-  'source': SourceStatus; 'user': UserStatus; 'user-token': UserTokenStatus; 'vm-set': VmSetStatus; 'vm': VmStatus;
-  'volume': VolumeStatus; 'vpn': VpnStatus; 'vulnerability-scan': VulnerabilityScanStatus;
-  'web-server': WebServerStatus;
+  'backup-policy': BackupPolicyStatus; 'backup-target': BackupTargetStatus; 'budget': BudgetStatus;
+  'device': DeviceStatus; 'directory-user': DirectoryUserStatus; 'encryption-policy': EncryptionPolicyStatus;
+  'fleet-link': FleetLinkStatus; 'fleet-rollout': FleetRolloutStatus; 'fleet-site': FleetSiteStatus;
+  'host-update': HostUpdateStatus; 'identity-provider': IdentityProviderStatus; 'image-source': ImageSourceStatus;
+  'key-provider': KeyProviderStatus; 'load-balancer': LoadBalancerStatus;
+  'maintenance-window': MaintenanceWindowStatus; 'management-address': ManagementAddressStatus;
+  'metrics-target': MetricsTargetStatus; 'network': NetworkStatus; 'node-profile': NodeProfileStatus;
+  'notification': NotificationStatus; 'ova-import': OvaImportStatus; 'patch-plan': PatchPlanStatus;
+  'policy': PolicyStatus; 'project': ProjectStatus; 'secret': SecretStatus; 'source': SourceStatus;
+  'user': UserStatus; 'user-token': UserTokenStatus; 'vm-set': VmSetStatus; 'vm': VmStatus; 'volume': VolumeStatus;
+  'vpn': VpnStatus; 'vulnerability-scan': VulnerabilityScanStatus; 'web-server': WebServerStatus;
 }
 
 export interface Results {
@@ -1561,21 +1569,22 @@ export interface Results {
   'backup-target.reset': JobId; 'backup-target.test': TargetTest; 'backup.adopt': SnapshotAdoption;
   'backup.clone': JobId; 'backup.destroy': JobId; 'backup.drill': JobId; 'backup.export': JobId;
   'backup.export_key': BackupKey; 'backup.fetch': PointFileChunk; 'backup.files': PointFileList;
-  'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.points': PointList; 'backup.prune': JobId;
-  'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.rollback': PointJobId; 'backup.run': JobId;
-  'backup.verify': JobId; 'balance.apply': Record<string, never>; 'balance.show': BalancePlan;
-  'capacity.forecast': CapacityForecast; 'capacity.show': Capacity; 'capacity.simulate': FailureSimulation;
-  'cert.list': CertificateList; 'cert.pin': Record<string, never>; 'cert.record': Record<string, never>;
-  'cert.revoke': CertificateRevoked; 'cert.rotate_ca': CaRotation; 'compliance.assess': Assessment;
-  'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList; 'compliance.scan': JobId;
-  'compliance.summary': ComplianceSummary; 'compliance.vulnerabilities': ScanReport; 'delete': Record<string, never>;
-  'directory-user.reset': DirectoryAccount; 'directory-user.unlock': DirectoryAccount;
-  'disk.close': Record<string, never>; 'disk.io': DiskExchange; 'disk.open': DiskStream;
-  'disk.status': DiskStreamStatus; 'dry_run.alert.silence': DryRun; 'dry_run.alert.unsilence': DryRun;
-  'dry_run.backup-target.copy': DryRun; 'dry_run.backup-target.reset': DryRun; 'dry_run.backup.adopt': DryRun;
-  'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun; 'dry_run.backup.drill': DryRun;
-  'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun; 'dry_run.backup.forget': DryRun;
-  'dry_run.backup.prune': DryRun; 'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun;
+  'backup.forget': PointJobId; 'backup.list': BackupList; 'backup.pause': BackupPause; 'backup.points': PointList;
+  'backup.prune': JobId; 'backup.release': BackupRelease; 'backup.restore': PointJobId; 'backup.resume': BackupPause;
+  'backup.rollback': PointJobId; 'backup.run': JobId; 'backup.verify': JobId; 'balance.apply': Record<string, never>;
+  'balance.show': BalancePlan; 'capacity.forecast': CapacityForecast; 'capacity.show': Capacity;
+  'capacity.simulate': FailureSimulation; 'cert.list': CertificateList; 'cert.pin': Record<string, never>;
+  'cert.record': Record<string, never>; 'cert.revoke': CertificateRevoked; 'cert.rotate_ca': CaRotation;
+  'compliance.assess': Assessment; 'compliance.fixes': PolicyFixList; 'compliance.results': ComplianceResultList;
+  'compliance.scan': JobId; 'compliance.summary': ComplianceSummary; 'compliance.vulnerabilities': ScanReport;
+  'delete': Record<string, never>; 'directory-user.reset': DirectoryAccount;
+  'directory-user.unlock': DirectoryAccount; 'disk.close': Record<string, never>; 'disk.io': DiskExchange;
+  'disk.open': DiskStream; 'disk.status': DiskStreamStatus; 'dry_run.alert.silence': DryRun;
+  'dry_run.alert.unsilence': DryRun; 'dry_run.backup-target.copy': DryRun; 'dry_run.backup-target.reset': DryRun;
+  'dry_run.backup.adopt': DryRun; 'dry_run.backup.clone': DryRun; 'dry_run.backup.destroy': DryRun;
+  'dry_run.backup.drill': DryRun; 'dry_run.backup.export': DryRun; 'dry_run.backup.export_key': DryRun;
+  'dry_run.backup.forget': DryRun; 'dry_run.backup.pause': DryRun; 'dry_run.backup.prune': DryRun;
+  'dry_run.backup.release': DryRun; 'dry_run.backup.restore': DryRun; 'dry_run.backup.resume': DryRun;
   'dry_run.backup.rollback': DryRun; 'dry_run.backup.run': DryRun; 'dry_run.backup.verify': DryRun;
   'dry_run.cert.pin': DryRun; 'dry_run.cert.record': DryRun; 'dry_run.cert.revoke': DryRun;
   'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun;

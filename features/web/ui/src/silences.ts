@@ -8,7 +8,7 @@ import { hasRole, invalidate } from './state';
 import { Alert } from './types';
 import { changeButton, link, soft, withCode } from './widgets';
 
-const HOURS: Record<string, number> = { '1 hour': 1, '8 hours': 8, '1 day': 24, '3 days': 72, '7 days': 168, '30 days': 720 };
+export const HOURS: Record<string, number> = { '1 hour': 1, '8 hours': 8, '1 day': 24, '3 days': 72, '7 days': 168, '30 days': 720 };
 
 function silence({ code, object, text }: Alert): void {
   askFor({

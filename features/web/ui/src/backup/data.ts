@@ -45,6 +45,7 @@ export function backupJobs(vm?: string): Job[] {
 export function stateOf(row: Backup): State {
   if (row.hold) return ['bad', 'on hold'];
   if (row.damage) return ['bad', 'damaged'];
+  if (row.paused_until) return ['warn', 'paused'];
   if (row.overdue) return [row.error ? 'bad' : 'warn', 'overdue'];
   if (row.error) return ['warn', 'failing'];
   if (row.target === BUILTIN && state.status?.alerts.some(alert => alert.code === 'snapshots-degraded' && alert.object === row.vm)) {

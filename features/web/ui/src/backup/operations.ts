@@ -4,23 +4,24 @@ import { download } from '../csv';
 import { ApiError, call, messageOf, path, rpc } from '../api';
 import { runBatch, selectionView, subjectText } from '../batch';
 import { STAY_OPEN, toast } from '../dialog';
+import { itemsOf } from '../document';
 import { Child, h, redraw } from '../dom';
-import { count, moment } from '../format';
+import { capitalize, count, moment } from '../format';
 import { runJob } from '../jobs';
 import { effectsView } from '../outcome';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
-import { namesOf } from '../query';
-import { hasRole, invalidate, state } from '../state';
+import { namesOf, resource } from '../query';
+import { hasRole, invalidate, kindNamed, state } from '../state';
 import { Backup, Doc, Json, Point, Schema, Vm } from '../types';
 import { changeButton, note } from '../widgets';
-import { addressOf, backups, BUILTIN, isOwn, isSnapshot, targets, vmNamed } from './data';
+import { addressOf, backups, BUILTIN, isOwn, isSnapshot, targets, vmNamed, vmOf } from './data';
 
 /** Neither is a valid name. */
 const SAME_NETWORKS = 'As before', NO_NICS = 'No NICs';
 const SAME_VOLUMES = 'Like their sources', ENCRYPTED = 'Encrypted', PLAIN = 'Not encrypted';
 export const IN_CLUSTER = 'In the cluster';
 const USUAL_TARGET = 'Each VM’s usual target';
-const ORIGINAL = 'The original VM', COPY = 'A copy';
+const ORIGINAL = 'The original VM', COPY = 'A copy', ONE_DISK = 'One disk, as a volume', ALL_DISKS = 'All disks';
 
 const AUTOMATIC = 'Automatic', ALWAYS = 'Always, with VSS on Windows', NEVER = 'Never (crash-consistent)';
 export const FREEZE: Schema = {
@@ -29,6 +30,8 @@ export const FREEZE: Schema = {
 const VOLUMES: Schema = {
   enum: [SAME_VOLUMES, ENCRYPTED, PLAIN], default: SAME_VOLUMES, description: 'encrypted volumes require an active encryption policy',
 };
+const INSTANT_VM = 'start the VM at once, and restore its disks while it runs';
+const INSTANT_VOLUME = 'use the volume at once, while its data is being restored';
 const BACKUP_TEXT = 'A VM’s disks are saved as of one instant, with its definition. The guest keeps running.';
 const SNAPSHOT_TEXT = 'A snapshot stays until you delete it. It has the disks and the definition, but not the memory.';
 const IDENTITY_TEXT = 'It has a new UUID, new MAC addresses and no static IP addresses. ' +
@@ -158,6 +161,12 @@ export function clone(vm: string): void {
   });
 }
 
+/** The disks that the point's VM has now, except those that the point leaves out. Empty if the VM is gone. */
+function disksFor(point: Point): string[] {
+  const kind = kindNamed('vm'), spec = vmOf(point) && kind && resource(kind, point.vm).data?.spec;
+  return itemsOf(spec || {}, 'disks').map(disk => String(disk.name)).filter(name => !point.skipped_disks?.includes(name));
+}
+
 function originalText(point: Point, isInstant: boolean): Child {
   return [
     h('p', {}, `${point.vm} is created again with its UUID and addresses, and starts ${isInstant ? 'at once' : 'if it was running'}. Its volumes must not exist.`),
@@ -165,29 +174,36 @@ function originalText(point: Point, isInstant: boolean): Child {
   ];
 }
 
+function volumeText(point: Point, isInstant: boolean): Child {
+  return [h('p', {}, `A volume is created from ${describe(point)}.`),
+    isInstant && note('warn', `Until the restore ends, the volume depends on the backup target ${point.target}.`)];
+}
+
 export function restore(point: Point): void {
   const canRecreate = !vmNamed(point.vm);
   const isCopy = (values: Doc): boolean => !canRecreate || values.restore === COPY;
+  const isDisk = (values: Doc): boolean => values.restore === ONE_DISK;
   const fields = (values: Doc): Fields => ({
-    restore: canRecreate && { enum: [ORIGINAL, COPY], default: ORIGINAL },
-    name: isCopy(values) && { description: 'of the new VM' },
-    network: networkField(),
+    restore: canRecreate ? { enum: [ORIGINAL, COPY, ONE_DISK], default: ORIGINAL } : { enum: [COPY, ONE_DISK], default: COPY },
+    disk: isDisk(values) && { description: `its name in the ${nounOf(point)}`, 'x-kedge-example': disksFor(point)[0] ?? 'root' },
+    name: isDisk(values) ? { description: 'of the new volume' } : isCopy(values) && { description: 'of the new VM' },
+    network: !isDisk(values) && networkField(),
     volumes: VOLUMES,
-    instant: point.target !== BUILTIN && { type: 'boolean', description: 'start the VM at once, and restore its disks while it runs' },
+    instant: point.target !== BUILTIN && { type: 'boolean', description: isDisk(values) ? INSTANT_VOLUME : INSTANT_VM },
     'ignore-policies': hasRole('admin') && { type: 'boolean', description: 'restore even if a policy denies it' },
   });
   askFor({
-    title: `Restore ${point.vm}`, confirm: 'Restore', fields, required: ['name'], initial: { name: `${point.vm}-restored` },
-    text: values => [h('p', {}, `From ${describe(point)}.`), skippedNote(point, 'restored blank'),
+    title: `Restore ${point.vm}`, confirm: 'Restore', fields, required: ['disk', 'name'], initial: { name: `${point.vm}-restored` },
+    text: values => isDisk(values) ? volumeText(point, !!values.instant) : [h('p', {}, `From ${describe(point)}.`), skippedNote(point, 'restored blank'),
       isCopy(values)
         ? h('p', {}, !canRecreate && `${point.vm} is not changed. `, values.instant ? `The copy starts at once. ${IDENTITY_TEXT}` : COPY_TEXT)
         : originalText(point, !!values.instant),
       !!values.instant && note('warn', `Until the restore ends, the VM depends on the backup target ${point.target} and gets no backups.`)],
-    submit: async ({ name, network, volumes, instant, 'ignore-policies': ignores }) => {
-      if (name) checkNewName(String(name));
+    submit: async ({ disk, name, network, volumes, instant, 'ignore-policies': ignores }) => {
+      if (name && !disk) checkNewName(String(name));
       await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
         { ...addressOf(point), ...!point.repository.includes(`/${point.vm}.`) && !name && { vm: point.vm },
-          as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined,
+          as: name, disk, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined,
           instant: instant || undefined });
     },
   });
@@ -196,10 +212,11 @@ export function restore(point: Point): void {
 export function restoreVolume(point: Point): void {
   askFor({
     title: `Restore ${point.vm}`, confirm: 'Restore',
-    text: () => h('p', {}, `A volume is created from ${describe(point)}.`),
-    fields: () => ({ name: { description: 'of the new volume; if blank, its former name' }, volumes: VOLUMES }),
-    submit: ({ name, volumes }) =>
-      runJob(`Restore of ${point.vm}`, 'backup.restore', { ...addressOf(point), ...point.renamed && { vm: point.vm }, as: name, encrypted: encryptedOf(volumes) }),
+    text: ({ instant }) => volumeText(point, !!instant),
+    fields: () => ({ name: { description: 'of the new volume; if blank, its former name' }, volumes: VOLUMES,
+      instant: { type: 'boolean', description: INSTANT_VOLUME } }),
+    submit: ({ name, volumes, instant }) => runJob(`Restore of ${point.vm}`, 'backup.restore',
+      { ...addressOf(point), ...point.renamed && { vm: point.vm }, as: name, encrypted: encryptedOf(volumes), instant: instant || undefined }),
   });
 }
 
@@ -219,27 +236,44 @@ export function stopNote(vm: Vm | undefined): Child {
     : note('warn', `${vm.name} must be stopped first.`, h('div.actions', {}, changeButton('Shut down', stop)));
 }
 
-/** The empty string if the rollback is possible once the VM has stopped, or if a slow target cannot tell. */
-function rollbackObstacle(point: Point): Promise<string> {
-  return rpc('backup.rollback', { ...addressOf(point), dry_run: true }).then(
-    () => '', error => error instanceof ApiError && ['conflict', 'denied', 'not-found'].includes(error.symbol) ? messageOf(error) : '');
+interface Verdict { obstacle: string; warning?: string }
+
+/** The obstacle is empty if the rollback is possible once the VM has stopped, or if a slow target cannot tell. */
+function judgeRollback(point: Point, disk: Json): Promise<Verdict> {
+  return rpc('backup.rollback', { ...addressOf(point), disk, dry_run: true }).then(({ warning }) => ({ obstacle: '', warning }),
+    error => ({ obstacle: error instanceof ApiError && ['conflict', 'denied', 'not-found'].includes(error.symbol) ? messageOf(error) : '' }));
+}
+
+function diskOf({ disk }: Doc): Json {
+  return disk === ALL_DISKS ? undefined : disk;
 }
 
 export function rollBack(point: Point): void {
-  let obstacle: string | undefined;
-  const check = (): Promise<string> => rollbackObstacle(point).then(text => obstacle = text).finally(redraw);
-  void check();
+  const verdicts = new Map<Json, Verdict | undefined>();
+  let shown: Verdict | undefined;
+  const check = (disk: Json): Promise<unknown> => judgeRollback(point, disk).then(verdict => verdicts.set(disk, verdict)).finally(redraw);
+  const verdictOf = (values: Doc): Verdict | undefined => {
+    const disk = diskOf(values);
+    if (!verdicts.has(disk)) {
+      verdicts.set(disk, undefined);
+      void check(disk);
+    }
+    return shown = verdicts.get(disk);
+  };
   askFor({
-    title: `Roll back ${point.vm}`, confirm: () => obstacle ? 'Check again' : 'Roll back', isDestructive: true,
-    fields: () => ({
-      instant: !obstacle && point.target !== BUILTIN && { type: 'boolean', description: 'start the VM at once, and restore its disks while it runs' },
+    title: `Roll back ${point.vm}`, confirm: () => shown?.obstacle ? 'Check again' : 'Roll back', isDestructive: true,
+    fields: values => ({
+      disk: (disksFor(point).length > 1 || !!verdicts.get(undefined)?.obstacle.length) && { enum: [ALL_DISKS, ...disksFor(point)], default: ALL_DISKS },
+      instant: !verdictOf(values)?.obstacle && point.target !== BUILTIN && { type: 'boolean', description: INSTANT_VM },
     }),
-    text: ({ instant }) => {
-      const vm = vmNamed(point.vm);
+    text: values => {
+      const vm = vmNamed(point.vm), disk = diskOf(values), { obstacle, warning } = verdictOf(values) ?? {}, { instant } = values;
       if (obstacle) return note('bad', `${point.vm} cannot be rolled back to ${describe(point)}: ${obstacle}`);
       return [
-        h('p', {}, h('strong', {}, `${point.skipped_disks ? 'The' : 'All'} disks of ${point.vm} return to ${describe(point)}.`), ' The definition does not change.'),
-        skippedNote(point, 'not changed'),
+        h('p', {}, h('strong', {}, disk ? `Only the disk ${disk} of ${point.vm} returns to ${describe(point)}.`
+          : `${point.skipped_disks || warning ? 'The' : 'All'} disks of ${point.vm} return to ${describe(point)}.`), ' The definition does not change.'),
+        !disk && skippedNote(point, 'not changed'),
+        warning && note('warn', capitalize(warning)),
         instant
           ? [h('p', {}, 'The VM starts at once on new disks. The current ones stay as volumes named …-before-… until you delete them.'),
             note('warn', `Until the restore ends, the VM depends on the backup target ${point.target} and gets no backups.`)]
@@ -248,10 +282,10 @@ export function rollBack(point: Point): void {
         vm && !isStopped(vm) && (obstacle === undefined ? note('busy', 'Checking that the rollback is possible…') : stopNote(vm)),
       ];
     },
-    submit: async ({ instant }) => {
-      if (obstacle) return check().then(() => STAY_OPEN);
+    submit: async values => {
+      if (verdictOf(values)?.obstacle) return check(diskOf(values)).then(() => STAY_OPEN);
       checkStopped(point.vm);
-      return runJob(`Rollback of ${point.vm}`, 'backup.rollback', { ...addressOf(point), instant: instant || undefined });
+      return runJob(`Rollback of ${point.vm}`, 'backup.rollback', { ...addressOf(point), disk: diskOf(values), instant: values.instant || undefined });
     },
   });
 }

@@ -22,6 +22,7 @@ function targetLink(name: string): Child {
 /** Includes the age of the newest point where a narrow screen hides its column. */
 function stateCell(row: Backup, showsAge: boolean): Child {
   return [stateBadge(stateOf(row)), ' ', showsAge && row.newest && h('small.soft.narrow', {}, ago(row.newest)),
+    row.paused_until && h('small.detail', {}, `until ${moment(row.paused_until)}`),
     [row.hold, row.damage, row.error, row.problem, row.prune_error, row.earlier_retention].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
 }
 

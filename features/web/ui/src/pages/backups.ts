@@ -4,12 +4,13 @@ import { createButton } from '../actions';
 import { messageOf } from '../api';
 import { backupJobs, backups, BUILTIN, isOwn, listing, pageOfRepository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
 import { downloadKey, testTarget } from '../backup/operations';
+import { pauseButton, resumeButton } from '../backup/pause';
 import { rebuild } from '../backup/rebuild';
 import { backupTable, clusterCell, jobsCard, pointCards, refreshButton } from '../backup/tables';
 import { noTarget } from '../backup/vm';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
-import { bytes, capitalize, count, labelOf, sum, title } from '../format';
+import { bytes, capitalize, count, labelOf, moment, sum, title } from '../format';
 import { alertList } from '../health';
 import { statusOf } from '../query';
 import { href, Page, pageOf } from '../route';
@@ -25,7 +26,7 @@ const RECENT_JOBS = 3;
 /** The table shows the alerts of single VMs. */
 const GENERAL_ALERTS = [
   'backup-uncovered', 'backup-key-not-exported', 'backup-target-failing', 'backup-target-filling', 'backup-target-recycling', 'backup-target-erasing',
-  'backup-target-at-risk', 'backup-policy-unmatched',
+  'backup-target-at-risk', 'backup-policy-unmatched', 'backup-paused',
 ];
 
 function frame(section: string, lead: string, actions: Child): Child {
@@ -159,17 +160,24 @@ export function policyPage(kind: Kind, name: string, tab: string): Page {
 }
 
 export function policiesPage(kind: Kind): Page {
+  const pausedUntil = (row: Resource): string | undefined => statusOf('backup-policy', row).paused_until;
+  const schedule = (row: Resource): Child => {
+    const until = pausedUntil(row);
+    return [timing(row.spec), !!row.spec.window && h('small.detail', {}, withZone(String(row.spec.window))),
+      until && h('small.detail', {}, badge('warn', `paused until ${moment(until)}`))];
+  };
   const drill = ({ spec }: Resource): Child => spec.drill ? timing(spec.drill as Doc) : soft('none');
   const columns: Column<Resource>[] = [
     { title: 'VMs', cell: selection, value: selection, class: 'text' },
     { title: 'Target', cell: row => link('backup-target', String(row.spec.target)), value: row => String(row.spec.target), class: 'wide' },
-    { title: 'Schedule', cell: ({ spec }) => [timing(spec), !!spec.window && h('small.detail', {}, withZone(String(spec.window)))] },
+    { title: 'Schedule', cell: schedule },
     { title: 'Keeps', cell: retention, class: 'text wide' },
     { title: 'Drills', cell: drill, class: 'wide' },
+    { title: '', cell: row => h('div.actions', {}, pausedUntil(row) ? resumeButton(row.name) : pauseButton(row.name)), class: 'number' },
   ];
   return {
     title: 'Backup policies',
-    view: () => [frame(kind.path, 'Policies select VMs, and set their schedule, retention and drills.', createButton(kind)), resourceTable(kind, columns)],
+    view: () => [frame(kind.path, 'Policies select VMs, and set their schedule, retention and drills.', [pauseButton(), createButton(kind)]), resourceTable(kind, columns)],
   };
 }
 
