@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Jobs on a real store with virtual time: back-off, limits, retention and the feature level. */
-#include "agent/job/leader.h"
+#include "agent/job/attempt.h"
 #include "store/levels.h"
 
 #include <setjmp.h>
@@ -43,6 +43,14 @@ static int update(unsigned number, enum job_action action, uint32_t attempt)
 	return apply(&command_job_update_type, &c);
 }
 
+static const struct job_kind *find_kind(const char *name)
+{
+	static const struct job_placement placement;
+	static const struct job_kind stop = {.only_sends_requests = true}, backup = {.placement = &placement};
+
+	return strcmp(name, "stack-stop") == 0 ? &stop : strcmp(name, "backup") == 0 ? &backup : nullptr;
+}
+
 static bool decide(void)
 {
 	static const struct job_node nodes[NODES_MAX + 1] = {[1] = {.is_available = true},
@@ -50,7 +58,7 @@ static bool decide(void)
 	struct command_job_update c;
 	struct store_job *jobs;
 	size_t n = store_jobs(store, &jobs);
-	bool decided = job_decide(jobs, n, nodes, wall, nullptr, &c);
+	bool decided = job_decide(jobs, n, nodes, wall, find_kind, &c);
 
 	free(jobs);
 	if (decided)
@@ -139,6 +147,15 @@ static void downloads_do_not_delay_a_stack(void **)
 	assert_false(decide());
 }
 
+static void the_leader_assigns_no_job_that_has_a_placement(void **)
+{
+	const struct command_job_create backup = {.id = "b", .kind = "backup", .object = "web"};
+
+	assert_true(decide()); /* the download from setup() */
+	assert_int_equal(apply(&command_job_create_type, &backup), 0);
+	assert_false(decide());
+}
+
 static void history_never_displaces_active_jobs(void **state)
 {
 	struct store_job job;
@@ -160,6 +177,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(clock_set_back, setup, teardown),
 		cmocka_unit_test_setup_teardown(active_jobs_are_limited, setup, teardown),
 		cmocka_unit_test_setup_teardown(downloads_do_not_delay_a_stack, setup, teardown),
+		cmocka_unit_test_setup_teardown(the_leader_assigns_no_job_that_has_a_placement, setup, teardown),
 		cmocka_unit_test_setup_teardown(history_never_displaces_active_jobs, setup, teardown),
 	};
 
