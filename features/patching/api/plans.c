@@ -120,14 +120,13 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 {
 	struct patch_plan plan;
 	struct err e = {0};
+	bool is_by_rollout;
 
 	(void)patch_load(api, name, &plan);
-	if (plan.status.phase == PATCH_HALTED)
-		readiness_fail(ret, NEEDS_REPAIR, "%s", plan.status.error);
-	else if (schedule_is_by_rollout(plan.spec.schedule) &&
-		 (patch_is_running(&plan.status) || plan.spec.attempt != plan.status.attempt))
+	is_by_rollout = schedule_is_by_rollout(plan.spec.schedule);
+	if (is_by_rollout && (patch_is_running(&plan.status) || plan.spec.attempt != plan.status.attempt))
 		readiness_wait(ret, NEEDS_NOTHING, "patching");
-	else if (schedule_is_by_rollout(plan.spec.schedule) && plan.status.error[0])
+	else if (plan.status.phase == PATCH_HALTED || (is_by_rollout && plan.status.error[0]))
 		readiness_fail(ret, NEEDS_REPAIR, "%s", plan.status.error);
 	else if (plan.status.error[0])
 		readiness_wait(ret, NEEDS_OTHERS, "the last run has failed: %s", plan.status.error);

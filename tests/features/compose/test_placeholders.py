@@ -24,7 +24,8 @@ REFUSED = {"image": MARK, "healthcheck": {"test": "a", "interval": MARK}, "x-ked
 class Placeholders(test_compose.Files):
     def run_import(self, compose: dict, **files: str) -> subprocess.CompletedProcess[str]:
         self.directory = self.write({"compose.yaml": json.dumps({"name": "s", **compose}), **files})
-        return survey.run([harness.BUILD + "/kedge", "import", ".", "--rollout", "r", "--output", "out"], self.directory)
+        return survey.run([harness.BUILD + "/kedge", "import", ".", "--rollout", "r", "--output", "out"],
+                          self.directory)
 
     def with_key(self, key: str, value: object) -> subprocess.CompletedProcess[str]:
         first, _, second = key.partition(".")

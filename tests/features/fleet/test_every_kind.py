@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every kind, and a stack, is created, changed and reverted: directly at one site, and by rollouts at another. After each
-step the sites are equal. The site with the rollouts is its own hub."""
+"""Every kind, and a stack, is created, changed and reverted: directly at one site, and by rollouts at another. After
+each step the sites are equal. The site with the rollouts is its own hub."""
 import dataclasses
 import functools
 import hashlib
@@ -53,9 +53,10 @@ ROWS = {
     "login-policy": Row({}, {"idle-timeout": "15m"}, "default"),
     "notification": Row({"url": "http://SERVER", "delay": "24h"}, {"severity": "critical"}),
     "backup-target": Row({"type": "directory", "path": "ROOT"}),
-    "backup-policy": Row({"target": "backup-target", "vms": ["vm"], "schedule": "monthly at 03:00"}, {"keep": {"last": 3}}),
-    "recovery-plan": Row({"target": "backup-target", "peer": "00000000-0000-4000-8000-000000000000", "vms": ["none"],
-                          "interval": "24h"}, {"interval": "12h"}, is_ready=False),
+    "backup-policy": Row({"target": "backup-target", "vms": ["vm"], "schedule": "monthly at 03:00"},
+                         {"keep": {"last": 3}}),
+    "recovery-plan": Row({"target": "backup-target", "peer": "00000000-0000-4000-8000-000000000000",
+                          "vms": ["none"], "interval": "24h"}, {"interval": "12h"}, is_ready=False),
     "device": Row({"type": "usb", "nodes": {"n1": {"id": "ffff:fffe"}}}),
     "node-profile": Row({}, {"zone": "back"}, "n1"),
     "placement-policy": Row({}, {"flap-limit": 5}, "default"),
@@ -63,7 +64,8 @@ ROWS = {
     "budget": Row({"amount": "100"}, {"amount": "200"}),
     "policy": Row({"conditions": [{"field": "spec.description", "is": "set"}]}),
     "key-provider": Row({"type": "tang", "url": "TANG_URL", "thumbprint": "THUMBPRINT"}, is_late=True),
-    "encryption-policy": Row({"require": [{"any-of": ["key-provider"]}], "recovery-public-key": "09" + "00" * 31 + "5fed16c8"},
+    "encryption-policy": Row({"require": [{"any-of": ["key-provider"]}],
+                              "recovery-public-key": "09" + "00" * 31 + "5fed16c8"},
                              {"check-interval": "2h"}, "default", is_late=True),
     "audit-target": Row({"url": "tcp://SERVER"}),
     "audit-policy": Row({}, {"retention": "400d"}, "default"),
@@ -83,7 +85,8 @@ ROWS = {
     "management-address": Row({"address": "10.77.0.90"}, {"dns-name": "shop.test"}, "default", changes_network=True),
 }
 # A hub is refused these: they would give it access that outlasts its role, or belong to the fleet itself.
-NOT_CARRIED = {"user", "user-token", "directory-user", "role-grant", "source", "fleet-site", "fleet-rollout", "fleet-link"}
+NOT_CARRIED = {"user", "user-token", "directory-user", "role-grant", "source", "fleet-site", "fleet-rollout",
+               "fleet-link"}
 
 
 class Handler(test_carried_images.Handler):
@@ -183,7 +186,8 @@ class Kinds(Case):
         self.words = {"SERVER": f"127.0.0.1:{server.server_port}", "TANG_URL": tang.url, "THUMBPRINT": tang.thumbprint}
         self.enrol()
         for is_late in (False, True):
-            self.compare_sites([kind for kind, row in ROWS.items() if not row.changes_network and row.is_late == is_late])
+            self.compare_sites([kind for kind, row in ROWS.items()
+                                if not row.changes_network and row.is_late == is_late])
 
 
 class Stack(Case):

@@ -54,9 +54,10 @@ class Replacement(test_rebuild_state.Case):
         hub.apply(1, text_of(later), True, "--wait")
         hub.kill_node(1)
 
-        new.command(1, "site", "rebuild", "nas", "-f", str(self.file), "--key", str(self.key), "--restore-access", "--yes",
-                    timeout=300)
-        new.wait_for(lambda: "newer documents than the hub's backup" in status(new, "more")["reason"], 120, "a is ahead")
+        new.command(1, "site", "rebuild", "nas", "-f", str(self.file), "--key", str(self.key), "--restore-access",
+                    "--yes", timeout=300)
+        new.wait_for(lambda: "newer documents than the hub's backup" in status(new, "more")["reason"], 120,
+                     "a is ahead")
         self.assertEqual((described(a, "more"), status(new)["passed"]), ("2", 1))
         self.assertEqual({r["state"] for r in fleets.sites(new)["b"]["rollouts"]}, {"unknown"})
         b.start(1)
@@ -69,14 +70,15 @@ class Replacement(test_rebuild_state.Case):
         def replace(name: str, *options: str) -> harness.Cluster:
             c = self.new_cluster(name)
             c.command(1, "fleet", "enrol", "--role", "admin", *options, "-", text=fleets.token(hub, "a"), timeout=90)
-            hub.wait_for(lambda: ("fleet-site-replaced", "a") in {(a["code"], a["object"]) for a in hub.status()["alerts"]},
-                         60, "the hub names the site")
+            hub.wait_for(lambda: ("fleet-site-replaced", "a")
+                         in {(a["code"], a["object"]) for a in hub.status()["alerts"]}, 60, "the hub names the site")
             c.holds_for(lambda: not c.status(1)["vms"], 3, "it gets no rollout")
             return c
 
         def wait_resumed() -> None:
             hub.wait_for(lambda: having(hub, "replaced") == []
-                         and fleets.sites(hub)["a"]["rollouts"][0]["state"] == "passed", 90, "the site passes", poll=0.5)
+                         and fleets.sites(hub)["a"]["rollouts"][0]["state"] == "passed", 90, "the site passes",
+                         poll=0.5)
 
         hub, lost = self.new_cluster("hub"), self.open_site(harness.NoGuests)
         test_rollouts.enrol(hub, "a", lost)

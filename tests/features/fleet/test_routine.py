@@ -137,8 +137,8 @@ class Changes(test_convergence.Case):
     def test_a_plan_succeeds_while_a_site_is_offline(self) -> None:
         self.b.kill_node(1)
         self.wait_health("b", "offline")
-        codes = [self.c.command(1, "fleet", "plan", "-f", "-", *only, text=text_of(rollout(vm())), check=False).returncode
-                 for only in ([], ["b"])]
+        codes = [self.c.command(1, "fleet", "plan", "-f", "-", *only, text=text_of(rollout(vm())),
+                                check=False).returncode for only in ([], ["b"])]
         self.b.start(1)
         self.wait_online("b")
         self.assertEqual(codes, [0, 2])
@@ -170,7 +170,8 @@ class PreviousRelease(test_convergence.Case):
         old = self.enterContext(previous_release.Cluster(1, "old"))
         test_rollouts.enrol(self.c, "a", old)
         self.assertIn("out of date at site a", self.wait_alert("fleet-version-old", "a"))
-        for document in (vm(description="$${site.name}"), {"kind": "host-update", "name": "h", "schedule": "Sun 02:00"}):
+        for document in (vm(description="$${site.name}"),
+                         {"kind": "host-update", "name": "h", "schedule": "Sun 02:00"}):
             self.apply(rollout(document))
             self.wait_reason("site a: upgrade it")
             self.c.command(1, "fleet-rollout", "rm", "r")
