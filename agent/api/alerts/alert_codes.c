@@ -254,7 +254,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.object_kind = "vm",
 	},
 	[ALERT_DISK_NOT_RELEASED] = {
-		.code = "disk-not-released", .severity = ALERT_WARNING,
+		.code = "disk-not-released", .severity = ALERT_WARNING, .is_advisory = true,
 		.cause = "A disk was [removed from the running VM](../guides/devices.md#disk-hot-plug), but the guest "
 			 "has not released it. Until then the volume stays attached, and the VM cannot migrate.",
 		.remedy = "stop using the disk in the guest, add it to the VM again, or run `kedge vm restart NAME`",
