@@ -25,10 +25,11 @@ WAIT_S = 90
 EXEMPT = {
     "Each run sends only one of them, or a dry run besides": """
         apply, diff, encryption enable, encryption recovery-key, fleet plan, fleet revoke, grant, maintenance start,
-        node reboot, pool import, user enrol-totp""",
+        node reboot, pool import, user enrol-totp, vm restart, vm start""",
     "They renew a lease, whose end undoes them": "vm cp, vm exec, stack exec, stack run, stack logs",
     "Each is complete, and a repetition finds the remaining objects": "compliance fix",
     "It repeats all of them at each boot, and test_seed.py interrupts that": "seed",
+    "The earlier ones only connect the nodes, and test_readdress.py repeats it": "site readdress",
     "It needs signed packages; a repetition uploads what is missing": "fleet offer",
     "The first only defines the target, and the second is a job": "site rebuild",
 }
