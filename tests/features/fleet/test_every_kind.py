@@ -148,10 +148,11 @@ class Case(unittest.TestCase):
             self.hub.apply(1, rollouts(kinds, is_changed))
             self.settle(kinds, is_changed)
         apply_directly(False)
-        self.hub.apply(1, rollouts([kind for kind in kinds if not ROWS[kind].is_ready], False))
         for kind in kinds:
             if ROWS[kind].is_ready:
                 self.hub.command(1, "fleet", "revert", kind)
+            else:
+                self.hub.apply(1, rollouts([kind], False))
         self.settle(kinds, False)
 
 

@@ -452,7 +452,7 @@ export type FleetCompliance = {
 };
 
 export type FleetLinkStatus = {
-  state: 'connected' | 'connecting' | 'unknown'; error: string | null;
+  state: 'connected' | 'connecting' | 'unknown'; error: string | null; hub_addresses?: string;
 };
 
 export type FleetMonth = {
@@ -504,14 +504,16 @@ export type FleetRevocationSite = {
 export type FleetRolloutOverview = {
   name: string; revision: number; state: 'running' | 'paused' | 'stopped' | 'complete'; ring: number | null;
   revert: boolean; next_window: string | null; sites: number; passed: number; failed: number;
-  awaits_approval: boolean; blocked: boolean; reason: string | null;
+  awaits_approval: boolean; blocked: boolean; reason: string | null; next_run?: string;
 };
 
 export type FleetRolloutStatus = {
   rebuilt?: string; state?: 'running' | 'stopped' | 'complete'; ring?: number; reason?: string | null;
   awaits_approval?: boolean; blocked?: boolean; tolerate?: number; proven_revision?: number; lacks_values?: boolean;
   lacks_sites?: boolean; has_rival?: boolean; site?: string; site_digest?: number; version?: number;
-  revision?: number; proven: number; inherited?: number; digests?: number[];
+  revision?: number; proven: number; id?: number; epoch?: number; runs?: number; proven_runs?: number;
+  schedule?: number; due?: number; run_ring?: number; run_version?: string; proven_version?: string;
+  digests?: number[];
 };
 
 export type FleetScan = {
@@ -521,6 +523,7 @@ export type FleetScan = {
 export type FleetSiteOverview = {
   name: string; ring: number; health: 'ok' | 'warning' | 'critical' | 'offline' | 'unenrolled'; seen: string | null;
   labels: Record<string, string>; report: FleetReport | null; rollouts: FleetOutcome[];
+  problems?: ('offline' | 'critical' | 'nodes' | 'rollout' | 'drift' | 'witness' | 'revocation' | 'replaced' | 'backups' | 'failover' | 'update' | 'version' | 'address')[];
 };
 
 export type FleetSiteResponse = {
@@ -528,7 +531,7 @@ export type FleetSiteResponse = {
 };
 
 export type FleetSiteStatus = {
-  state: 'enrolled' | 'unenrolled';
+  state: 'enrolled' | 'unenrolled'; secrets?: string[]; replaced?: boolean;
 };
 
 export type FleetToken = {
@@ -1590,26 +1593,26 @@ export interface Results {
   'dry_run.cert.rotate_ca': DryRun; 'dry_run.compliance.scan': DryRun; 'dry_run.delete': DryRun;
   'dry_run.directory-user.reset': DryRun; 'dry_run.directory-user.unlock': DryRun;
   'dry_run.encryption.rewrap': DryRun; 'dry_run.fleet-rollout.approve': DryRun; 'dry_run.fleet-rollout.retry': DryRun;
-  'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun; 'dry_run.fleet.revoke': DryRun;
-  'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun; 'dry_run.image.download': DryRun;
-  'dry_run.image.install': DryRun; 'dry_run.image.rm': DryRun; 'dry_run.incident.annotate': DryRun;
-  'dry_run.job.cancel': DryRun; 'dry_run.login.revoke': DryRun; 'dry_run.node.abandon': DryRun;
-  'dry_run.node.clear_disk_errors': DryRun; 'dry_run.node.create_pool': DryRun; 'dry_run.node.discard_kept': DryRun;
-  'dry_run.node.drain': DryRun; 'dry_run.node.evacuate': DryRun; 'dry_run.node.fence_ack': DryRun;
-  'dry_run.node.mount_pool': DryRun; 'dry_run.node.reboot': DryRun; 'dry_run.node.remove': DryRun;
-  'dry_run.node.set_aside': DryRun; 'dry_run.node.shutdown': DryRun; 'dry_run.node.sleep': DryRun;
-  'dry_run.node.take_back': DryRun; 'dry_run.node.wake': DryRun; 'dry_run.patch-plan.cancel': DryRun;
-  'dry_run.pool.import': DryRun; 'dry_run.site.cancel_reboot': DryRun; 'dry_run.site.end_test': DryRun;
-  'dry_run.site.failover': DryRun; 'dry_run.site.handover': DryRun; 'dry_run.site.readdress': DryRun;
-  'dry_run.site.reboot': DryRun; 'dry_run.site.rebuild': DryRun; 'dry_run.site.resume': DryRun;
-  'dry_run.site.shutdown': DryRun; 'dry_run.site.sync': DryRun; 'dry_run.site.test': DryRun;
-  'dry_run.stack.backup': DryRun; 'dry_run.stack.drill': DryRun; 'dry_run.stack.remove': DryRun;
-  'dry_run.stack.rollback': DryRun; 'dry_run.stack.start': DryRun; 'dry_run.stack.stop': DryRun;
-  'dry_run.timing.set': DryRun; 'dry_run.token.create': DryRun; 'dry_run.token.seed': DryRun;
-  'dry_run.user.reset_totp': DryRun; 'dry_run.user.unlock': DryRun; 'dry_run.vm-set.drained': DryRun;
-  'dry_run.vm.boot': DryRun; 'dry_run.vm.cancel_move': DryRun; 'dry_run.vm.encrypt': DryRun;
-  'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun; 'dry_run.vm.move': DryRun;
-  'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
+  'dry_run.fleet-site.resume': DryRun; 'dry_run.fleet-site.token': DryRun; 'dry_run.fleet.cancel_revocation': DryRun;
+  'dry_run.fleet.revoke': DryRun; 'dry_run.image.capture': DryRun; 'dry_run.image.convert': DryRun;
+  'dry_run.image.download': DryRun; 'dry_run.image.install': DryRun; 'dry_run.image.rm': DryRun;
+  'dry_run.incident.annotate': DryRun; 'dry_run.job.cancel': DryRun; 'dry_run.login.revoke': DryRun;
+  'dry_run.node.abandon': DryRun; 'dry_run.node.clear_disk_errors': DryRun; 'dry_run.node.create_pool': DryRun;
+  'dry_run.node.discard_kept': DryRun; 'dry_run.node.drain': DryRun; 'dry_run.node.evacuate': DryRun;
+  'dry_run.node.fence_ack': DryRun; 'dry_run.node.mount_pool': DryRun; 'dry_run.node.reboot': DryRun;
+  'dry_run.node.remove': DryRun; 'dry_run.node.set_aside': DryRun; 'dry_run.node.shutdown': DryRun;
+  'dry_run.node.sleep': DryRun; 'dry_run.node.take_back': DryRun; 'dry_run.node.wake': DryRun;
+  'dry_run.patch-plan.cancel': DryRun; 'dry_run.pool.import': DryRun; 'dry_run.site.cancel_reboot': DryRun;
+  'dry_run.site.end_test': DryRun; 'dry_run.site.failover': DryRun; 'dry_run.site.handover': DryRun;
+  'dry_run.site.readdress': DryRun; 'dry_run.site.reboot': DryRun; 'dry_run.site.rebuild': DryRun;
+  'dry_run.site.resume': DryRun; 'dry_run.site.shutdown': DryRun; 'dry_run.site.sync': DryRun;
+  'dry_run.site.test': DryRun; 'dry_run.stack.backup': DryRun; 'dry_run.stack.drill': DryRun;
+  'dry_run.stack.remove': DryRun; 'dry_run.stack.rollback': DryRun; 'dry_run.stack.start': DryRun;
+  'dry_run.stack.stop': DryRun; 'dry_run.timing.set': DryRun; 'dry_run.token.create': DryRun;
+  'dry_run.token.seed': DryRun; 'dry_run.user.reset_totp': DryRun; 'dry_run.user.unlock': DryRun;
+  'dry_run.vm-set.drained': DryRun; 'dry_run.vm.boot': DryRun; 'dry_run.vm.cancel_move': DryRun;
+  'dry_run.vm.encrypt': DryRun; 'dry_run.vm.erase': DryRun; 'dry_run.vm.isolate': DryRun; 'dry_run.vm.kill': DryRun;
+  'dry_run.vm.move': DryRun; 'dry_run.vm.reconnect': DryRun; 'dry_run.vm.rename': DryRun; 'dry_run.vm.repair': DryRun;
   'dry_run.vm.restart': DryRun; 'dry_run.vm.start': DryRun; 'dry_run.vm.stop': DryRun; 'dry_run.vm.undelete': DryRun;
   'dry_run.volume.attach': DryRun; 'dry_run.volume.detach': DryRun; 'dry_run.volume.encrypt': DryRun;
   'dry_run.volume.export': DryRun; 'dry_run.volume.force': DryRun; 'dry_run.volume.set_aside': DryRun;
@@ -1617,7 +1620,8 @@ export interface Results {
   'encryption.recovery_key': Record<string, never>; 'encryption.rewrap': Record<string, never>;
   'encryption.status': EncryptionState; 'events': Events; 'failover.list': FailoverList;
   'fleet-link.read': FleetPiece; 'fleet-rollout.approve': Record<string, never>;
-  'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse; 'fleet-site.token': FleetToken;
+  'fleet-rollout.retry': Record<string, never>; 'fleet-site.call': FleetSiteResponse;
+  'fleet-site.resume': Record<string, never>; 'fleet-site.token': FleetToken;
   'fleet.cancel_revocation': Record<string, never>; 'fleet.revocations': FleetRevocationList;
   'fleet.revoke': Record<string, never>; 'fleet.status': FleetOverview; 'get': DocumentList; 'image.capture': JobId;
   'image.catalog': Catalog; 'image.convert': JobId; 'image.download': JobId; 'image.have': FileCopies;
