@@ -46,6 +46,7 @@ build kept_model
 build import_model
 build restored_model
 build collector_model
+build ledger_model
 build rotation_model
 build site_model
 build site_delta_model
@@ -181,6 +182,10 @@ run 0 collector_model 3
 for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofinish stalecache nocount nomissing \
 	anysnapshot samename recoverearly; do
 	run 1 collector_model 3 $switch
+done
+run 0 ledger_model 3
+for switch in headlast listlate anylisting anyhead nohide noblank; do
+	run 1 ledger_model 3 $switch
 done
 run 0 rotation_model
 for switch in nopins overlap noretry towitness earlysecret anyforward keepqueue anyissuer nocross predecessor; do
