@@ -8,9 +8,12 @@ parts, which --only selects:
                   the same, with the smaller amount of data in disks of two large capacities
   index           kedge-backup alone, in a repository whose point has the trees and the index of a full disk, but holes
                   for packs. The verification therefore reads no sample, and the restore ends at its first chunk.
+  points          kedge-backup alone, with two numbers of points of a disk of 1 MiB, in which each changes one chunk.
+                  "after a loss" is without the cluster's state and cache. It fails if the CPU time or the memory of
+                  a prune grows more than the points do, or that of anything else more than 1.5 times.
 
 Each operation runs once, with none of its files in the page cache. `sent` is what the nodes send over their ports, or
-in `index` what kedge-backup exchanges with its directory. `read` is from disks, and includes the backup target.
+in `index` and `points` what kedge-backup exchanges with its directory. `read` is from disks, and includes the backup target.
 `memory` is the peak of all processes. Scheduled scrubs are off, and a requested one has no rate limit."""
 import glob
 import importlib
@@ -42,6 +45,14 @@ PIECES, NODES = 8, (1, 2)
 MISSED_DAYS = measure.scaled(3, 1)
 PATIENCE_S = 3600
 HEADINGS = ("sent, MiB", "read, MiB", "memory, MiB", "CPU, s", "time, s")
+GOAL = 1.5
+# A small parent for a measured process, whose peak memory begins at its parent's.
+REPORT_USAGE = """import os, sys, time
+began = time.monotonic()
+_, status, u = os.wait4(os.posix_spawn(sys.argv[2], sys.argv[2:], os.environ), 0)
+with open(sys.argv[1], "w") as f:
+    print(u.ru_inblock / 2048, u.ru_maxrss / 1024, u.ru_utime + u.ru_stime, time.monotonic() - began, file=f)
+sys.exit(os.waitstatus_to_exitcode(status))"""
 FLOORS = (0.5, 0.5, 1, 0.1, 0.1)  # smaller figures are noise, and count as these in a ratio
 
 
@@ -255,18 +266,50 @@ def index(scratch: str, size: int) -> dict[str, Any]:
     return rows
 
 
+def points(scratch: str, count: int) -> dict[str, Any]:
+    def row(name: str, repository: Any, operation: str, **request: Any) -> None:
+        rows[name] = brief_cost(scratch, repository, lambda: supervisor.Operation(
+            repository, operation, lambda _: {"root": supervisor.Nbd("null", "1M")}, wants_lookup=True, **request))
+
+    r, rows = generated.History(scratch, count), dict[str, Any]()
+    rows["backup"] = brief_cost(scratch, r, r.begin_next)
+    middle = r.points()[count // 2]
+    for suffix, reader in ("", lambda: r), (" after a loss", r.stranger):
+        row("page" + suffix, reader(), "list", page=100, before=middle.time)
+        row("restore" + suffix, reader(), "restore", point=middle.id)
+    row("prune", r, "collect")
+    row("prune to hourly", r, "collect", hourly=count)
+    return rows
+
+
+def brief_cost(scratch: str, repository: Any, start: Callable[[], Any]) -> Any:
+    """Samples from /proc are too coarse for so short a process. The memory is its peak resident size."""
+    meter.evict(scratch)
+    repository.prefix = [sys.executable, "-SIc", REPORT_USAGE, scratch + "/usage"]
+    result = start().wait("ok", seconds=PATIENCE_S)
+    figures = map(float, pathlib.Path(scratch, "usage").read_text(encoding="ascii").split())
+    return meter.Cost((result.sent + result.received) / MIB, *figures)
+
+
+def missed_goals(counts: list[int], rows: list[dict[str, Any]]) -> list[str]:
+    return [f"{name}: {figure} grows {ratio:.1f} times" for name in rows[0] for figure in ("cpu_s", "memory_mib")
+            if (ratio := getattr(rows[-1][name], figure) / getattr(rows[0][name], figure)) >
+            (max(GOAL, counts[-1] / counts[0]) if name.startswith("prune") else GOAL)]
+
+
 def amount(size: int) -> str:
     return f"{size // MIB} MiB" if size < 10 * GIB else f"{size // GIB} GiB"
 
 
-def show(title: str, sizes: list[int], rows: list[dict[str, Any]]) -> None:
+def show(title: str, sizes: list[int], rows: list[dict[str, Any]], unit: Callable[[int], str] = amount,
+         floors: Sequence[float] = FLOORS) -> None:
     """Each cell has the figures for the two sizes."""
-    print(f"{title}: {' / '.join(map(amount, sizes))}")
+    print(f"{title}: {' / '.join(map(unit, sizes))}")
     print(" " * 21 + "".join(f"{heading:>14}" for heading in HEADINGS) + "   their ratios")
     for name in rows[0]:
         cells = list(zip(*(row[name] for row in rows)))
-        ratios = [max(cell[-1], floor) / max(cell[0], floor) for cell, floor in zip(cells, FLOORS)]
-        text = "".join(" / ".join(f"{value:.{int(value < 100)}f}" for value in cell).rjust(14) for cell in cells)
+        ratios = [max(cell[-1], floor) / max(cell[0], floor) for cell, floor in zip(cells, floors)]
+        text = "".join(" / ".join(f"{value:.{int(value < 100) + int(value < 1 and floors != FLOORS)}f}" for value in cell).rjust(14) for cell in cells)
         print(f"  {name:19}{text} ", *(f"{ratio:4.1f}" for ratio in ratios), flush=True)
 
 
@@ -281,7 +324,8 @@ def main() -> int:
     parser = measure.parser(__doc__)
     for option, default, text in (("--data-mib", measure.scaled([128, 1280], [16]), "of the full disks"),
                                   ("--capacity-gib", measure.scaled([100, 1000], []), "of the sparse disks"),
-                                  ("--index-gib", measure.scaled([10, 100], [1, 2]), "of the generated disks")):
+                                  ("--index-gib", measure.scaled([10, 100], [1, 2]), "of the generated disks"),
+                                  ("--points", measure.scaled([5000, 50000], [400]), "of the history")):
         parser.add_argument(option, type=int, nargs="+", default=default, metavar="N",
                             help=f"the two sizes {text}, or one (default %(default)s)")
     args = measure.parse(parser)
@@ -302,7 +346,16 @@ def main() -> int:
             with measure.Folder() as folder:
                 report["index"].append(index(folder.path, gib * GIB))
         show("index", [gib * GIB for gib in args.index_gib], report["index"])
-    return int(measure.keep(args, report))
+    missed = []
+    if "points".startswith(args.only):
+        report["points"] = []
+        for count in args.points:
+            with measure.Folder() as folder:
+                report["points"].append(points(folder.path, count))
+        show("points", args.points, report["points"], str, (0.5, 0.5, 1, 0.001, 0.1))
+        missed = missed_goals(args.points, report["points"])
+        print(*(f"  goal missed by {text}" for text in missed), sep="\n", end="\n" * bool(missed))
+    return int(measure.keep(args, report)) or int(bool(missed))
 
 
 if __name__ == "__main__":

@@ -29,6 +29,7 @@ kedge_library(backup SOURCES
   plan.c
   point_disks.c
   point_list.c
+  prune_turns.c
   points.c
   probe.c
   query.c

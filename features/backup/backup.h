@@ -44,11 +44,15 @@ struct backups_config {
 	struct api *api;
 };
 
+#define BACKUP_PAGE_POINTS 2000 /* the default and the largest size of a page of points */
+
 /* The parameters of a query, such as a listing. An empty field does not restrict the result. A listing without @vm
  * returns repositories instead of points. */
 struct backup_query {
 	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], cluster[UUID_BYTES];
 	char at[DIGEST_BYTES_MAX];   /* selects one point: BACKUP_LATEST, a snapshot name, an ID or a time */
+	usec_t before;               /* list only points without a name from before this time; 0: all */
+	uint32_t limit;              /* how many points without a name to list; 0: BACKUP_PAGE_POINTS */
 	struct project_set projects; /* of this cluster's recorded repositories, list those of these projects */
 	bool is_member;              /* the caller sees only the repositories of @projects */
 	bool is_viewer;              /* the caller cannot restore, so it gets a lower limit of queries */

@@ -10,6 +10,7 @@
 
 #define ID_PREFIX_MIN    8
 #define CANDIDATES_SHOWN 3
+#define YEAR_10000       (253402300800 * USEC_PER_SEC)
 
 /* The best matching point of each repository, newest first. */
 struct candidates {
@@ -64,6 +65,34 @@ bool catalog_is_up_to(usec_t time, const char *at)
 
 	clock_format(time, text, sizeof text);
 	return time_length(at) > 0 && strncmp(text, at, time_length(at)) <= 0;
+}
+
+/* It searches with catalog_is_up_to(), so that the two agree even about a day that does not exist. */
+usec_t catalog_end_of(const char *at)
+{
+	usec_t low = 1, high = YEAR_10000;
+
+	if (time_length(at) == 0)
+		return 0;
+	while (low < high) {
+		usec_t middle = low + (high - low) / 2;
+
+		if (catalog_is_up_to(middle, at))
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct repository_query catalog_query_for(const char *at)
+{
+	struct repository_query query = {.newest = 1, .named = true, .before = catalog_end_of(at)};
+
+	query.page = query.before != 0;
+	if (strlen(at) >= ID_PREFIX_MIN && !at[strspn(at, "0123456789abcdef")])
+		text_fit(query.prefix, sizeof query.prefix, at);
+	return query;
 }
 
 /* Returns whether the point @found fits the selector @at. A time fits every point up to that time. */

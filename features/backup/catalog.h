@@ -36,6 +36,10 @@ bool catalog_is_temporary(const struct repository_point *point);
 bool catalog_is_safety_snapshot(const struct repository_point *point);
 /* Returns whether @at is a UTC date with an optional time, and @time is no later than its end. */
 bool catalog_is_up_to(usec_t time, const char *at);
+/* Returns the first time that is not up to @at in that sense, but at least 1. Returns 0 if @at is no time. */
+usec_t catalog_end_of(const char *at);
+/* Returns the query for all points of a repository that catalog_select() considers for @at. */
+struct repository_query catalog_query_for(const char *at);
 /* Returns whether @found is a point of the VM that has the name now. */
 bool catalog_is_current(const struct catalog *c, const struct found_point *found);
 /* Returns whether the catalog also has points of another VM with the same name as the VM of @found. */

@@ -21,11 +21,19 @@ struct dependent {
 	bool is_unreachable; /* its target has failed */
 };
 
+/* A point of the configuration. */
+struct configured {
+	usec_t time;
+	uint64_t number;
+	bool is_needed;
+};
+
 struct needs {
-	struct operation configuration; /* its points are sorted by number */
-	bool *is_needed;                /* one for each of them */
+	struct configured *points; /* sorted by time while they are being marked */
+	size_t n_points;
 	struct dependent *dependents;
 	size_t n_dependents;
+	size_t n_listed; /* of the dependent that is being listed */
 };
 
 /* Loads the repositories that have points into the struct needs @arg. */
@@ -52,25 +60,65 @@ static int dependents_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Returns the position of the configuration's first point after @time. */
+static size_t first_after(const struct needs *needs, usec_t time)
+{
+	size_t low = 0, high = needs->n_points;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (needs->points[middle].time <= time)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
 /* Marks what the points between the times @first and @last need. It goes by times, because a clock may have jumped. */
 static void mark(struct needs *needs, usec_t first, usec_t last)
 {
-	const struct repository_point *points = needs->configuration.points;
-	size_t n = needs->configuration.n_points, before = n, after = n;
+	size_t start = first_after(needs, first), end = first_after(needs, last);
 
-	for (size_t i = 0; i < n; i++) {
-		usec_t time = points[i].time;
+	for (size_t i = start ? start - 1 : 0; i <= end && i < needs->n_points; i++)
+		needs->points[i].is_needed = true;
+}
 
-		if (time <= first && (before == n || time >= points[before].time))
-			before = i;
-		if (time > last && (after == n || time < points[after].time))
-			after = i;
-		needs->is_needed[i] |= time > first && time <= last;
-	}
-	if (before < n)
-		needs->is_needed[before] = true;
-	if (after < n)
-		needs->is_needed[after] = true;
+static bool mark_cb(void *ctx, const struct repository_point *point)
+{
+	struct needs *needs = ctx;
+
+	mark(needs, point->time, point->time);
+	needs->n_listed++;
+	return false;
+}
+
+static bool add_configured_cb(void *points, const struct repository_point *point)
+{
+	buf_append(points, &(struct configured){.time = point->time, .number = point->number},
+		   sizeof(struct configured));
+	return false;
+}
+
+static int by_number(const void *a, const void *b)
+{
+	const struct configured *x = a, *y = b;
+
+	return (x->number > y->number) - (x->number < y->number);
+}
+
+static int by_time(const void *a, const void *b)
+{
+	const struct configured *x = a, *y = b;
+
+	return x->time == y->time ? by_number(a, b) : x->time < y->time ? -1 : 1;
+}
+
+static void sort(struct needs *needs, int (*compare)(const void *, const void *))
+{
+	if (needs->n_points > 0)
+		qsort(needs->points, needs->n_points, sizeof *needs->points, compare);
 }
 
 /* Spares the other repositories on @target the wait for it. */
@@ -85,15 +133,17 @@ static void mark_dependent(struct task *t, struct needs *needs, const struct dep
 {
 	struct operation list = {.task = t,
 				 .source = &d->source,
-				 .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC}};
-	int rc = d->points == 1 || d->is_unreachable ? 0 : operation_run(&list);
+				 .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC},
+				 .filter = mark_cb,
+				 .filter_ctx = needs};
+	int rc;
 
+	needs->n_listed = 0;
+	rc = d->points == 1 || d->is_unreachable ? 0 : operation_run(&list);
 	if (rc == -EAGAIN)
 		skip_target(needs, d->source.key.target);
-	if (rc < 0 || list.n_points < d->points)
+	if (rc < 0 || needs->n_listed < d->points)
 		mark(needs, d->points == 1 ? d->newest : 0, d->newest);
-	for (size_t i = 0; i < list.n_points; i++)
-		mark(needs, list.points[i].time, list.points[i].time);
 	operation_close(&list);
 }
 
@@ -103,10 +153,10 @@ static void append_ranges(const struct needs *needs, struct buf *ret)
 	struct repository_range range = {0};
 	size_t n_ranges = 0;
 
-	for (size_t i = 0; i < needs->configuration.n_points; i++) {
-		uint64_t number = needs->configuration.points[i].number;
+	for (size_t i = 0; i < needs->n_points; i++) {
+		uint64_t number = needs->points[i].number;
 
-		if (!needs->is_needed[i])
+		if (!needs->points[i].is_needed)
 			continue;
 		if (range.first && number > range.last + 1 && ++n_ranges < RANGES_MAX) {
 			buf_append(ret, &range, sizeof range);
@@ -123,27 +173,32 @@ static int mark_all(struct task *t, struct needs *needs)
 {
 	int rc = task_call(t, dependents_cb, needs);
 
+	sort(needs, by_time);
 	for (size_t i = 0; rc == 0 && i < needs->n_dependents; i++) {
 		mark_dependent(t, needs, &needs->dependents[i]);
 		rc = task_sleep(t, 0);
 	}
+	sort(needs, by_number);
 	return rc;
 }
 
 void configuration_find_needed(struct task *t, struct buf *ret)
 {
-	struct needs needs = {
-		.configuration = {.task = t, .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC}}};
+	struct buf points = {};
+	struct operation list = {.task = t,
+				 .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC},
+				 .filter = add_configured_cb,
+				 .filter_ctx = &points};
 	const struct err kept = t->error;
-	int rc = operation_run(&needs.configuration);
+	int rc = operation_run(&list);
+	struct needs needs = {.points = (void *)points.data, .n_points = points.len / sizeof *needs.points};
 
-	needs.is_needed = xcalloc(needs.configuration.n_points + 1, sizeof *needs.is_needed);
+	operation_close(&list);
 	if (rc == 0 && mark_all(t, &needs) == 0)
 		append_ranges(&needs, ret);
 	else
 		buf_append(ret, &(struct repository_range){.last = UINT64_MAX}, sizeof(struct repository_range));
-	operation_close(&needs.configuration);
-	free(needs.is_needed);
+	buf_free(&points);
 	free(needs.dependents);
 	t->error = kept;
 }

@@ -96,7 +96,8 @@ static bool has_served_its_time(const struct operation *list)
  * member of that set. */
 static bool is_disposable(struct task *t, const char *set)
 {
-	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	struct operation list = {.task = t,
+				 .request = {.operation = REPOSITORY_LIST, .query = {.newest = 1, .named = true}}};
 	struct opened_point point;
 	bool disposable = point_open(t, &point) == 0 && operation_run(&list) == 0 && has_served_its_time(&list);
 	const struct msgpack_object *labels = unpack_key(unpack_key(point.definition.root, "vm"), "labels");

@@ -57,7 +57,7 @@ void freezing_recall_warning(struct task *t, const struct repository_point *poin
 /* Returns whether the freeze has also failed for the point before the task's own, or that cannot be determined. */
 static bool has_failed_before(struct task *t)
 {
-	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	struct operation list = {.task = t, .request = {.operation = REPOSITORY_LIST, .query.newest = 2}};
 	const struct repository_point *previous = NULL;
 	const struct err kept = t->error;
 	bool has_failed = operation_run(&list) < 0;

@@ -106,6 +106,8 @@ struct task {
 	bool is_target_full;
 	bool lacks_lookup;              /* the backup has not updated its lookup files (B24) */
 	bool is_writer;                 /* the task may claim ownership of its repository */
+	_Atomic bool is_awaited;        /* another task waits to become that writer */
+	bool wants_turn;                /* [loop] a prune that waits to become the writer again */
 	_Atomic bool is_copying;        /* an instant restore that is also copying in the background */
 	uint64_t gen;                   /* the generation with which it owns the repository; 0: no claim */
 	struct buf effect;              /* commands to commit with the job's outcome or handoff */
@@ -170,6 +172,9 @@ struct operation {
 	const char *path; /* relative to the target's prefix; NULL: the path of the task's repository */
 	const struct backup_source *source; /* another repository to read, on an external target; NULL: the task's */
 	bool shows_progress;
+	/* Sees each point that arrives, and returns whether to add it to @points. NULL: a listing adds all. */
+	bool (*filter)(void *ctx, const struct repository_point *point);
+	void *filter_ctx;
 	const struct copy_set *copies; /* the copies of a built-in repository to use; NULL: all in the store */
 
 	struct store_repository row; /* the repository's row when the process started */
@@ -238,8 +243,8 @@ int repository_repair(struct task *t);
 int repository_verify(struct task *t);
 /* The task body of a scheduled verification: verifies the share of the data that the policies ask for. */
 void repository_verify_scheduled(struct task *t);
-/* Deletes the points that the retention rules do not keep, and frees their space. A job continues until nothing is left
- * to do. A scheduled prune runs one batch, since it must fit between two backups. */
+/* Deletes the points that the retention rules do not keep, and frees their space. Continues until nothing is left to
+ * do, and lets other writers go first meanwhile. */
 int repository_prune(struct task *t);
 /* Deletes the task's point. A missing point is no error, because an earlier attempt may have deleted it. */
 int repository_forget(struct task *t);
@@ -276,7 +281,7 @@ node_id_t take_node(const struct backups_config *config, const struct subject *s
 /* [any] Copies the mark tokens of the base point from their stored form, @tokens, into the VM_DISKS_MAX elements of
  * @ret. */
 void take_read_tokens(const struct buf *tokens, struct mark_base *ret);
-/* The task body of a scheduled backup: takes a point, and then prunes the repository if that is due. */
+/* The task body of a scheduled backup: takes a point, and then starts a prune if that is due. */
 void take_scheduled(struct task *t);
 
 /* ---- definition.c and definition_restore.c ---- */

@@ -45,7 +45,7 @@ static int check_deleted_cb(struct task *t, void *)
 /* Runs a forget job: deletes the job's point or, if the job has none, every named snapshot of a deleted VM. */
 static int forget(struct task *t)
 {
-	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	struct operation list = {.task = t, .request = {.operation = REPOSITORY_LIST, .query.named = true}};
 	int rc;
 
 	if (t->spec.point[0])

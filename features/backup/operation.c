@@ -3,6 +3,7 @@
  * store, so this file also commits the repository's state when the process asks for that.
  * features/backup/repository/protocol.h defines the messages. */
 #include "base/helper.h"
+#include "features/backup/prune_turns.h"
 #include "base/date.h"
 #include "features/backup/anomaly.h"
 #include "features/backup/internal.h"
@@ -181,6 +182,8 @@ static int prepare_cb(struct task *t, void *arg)
 		op->request.keep = (struct repository_keep){0};
 	if (op->request.operation == REPOSITORY_COLLECT)
 		op->request.deltas_before = t->backups->site_ops->first_chain(t->backups, source);
+	if (store_level(config->store) >= FEATURE_MANY_POINTS)
+		op->request.many_points = REPOSITORY_MANY_POINTS;
 	op->request.wants_digests = true;
 	op->request.wants_lookup = wants_lookup(op);
 	op->request.shares_link = t->backups->site_ops->must_share_link(t);
@@ -313,6 +316,7 @@ static int commit(struct operation *op, const struct repository_commit *request)
 	    (request->changes.n == 0 || task_call(t, watch_cb, &entry) == 0))
 		answer.committed = task_commit(t, &entry.commands) == 0;
 	buf_free(&entry.commands);
+	answer.must_yield = prune_must_give_way(t);
 	return operation_send(op, &repository_answer_type, &answer, -1);
 }
 
@@ -343,10 +347,20 @@ union incoming {
 	struct repository_step step;
 };
 
+/* Returns whether the caller of @op wants @point. A check of the repository sends all points, which nobody needs. */
+static bool is_wanted(const struct operation *op, const struct repository_point *point)
+{
+	if (op->filter)
+		return op->filter(op->filter_ctx, point);
+	return op->request.operation == REPOSITORY_LIST || op->request.operation == REPOSITORY_SHOW;
+}
+
 /* Stores a received point, entry, disk or file in @op. For a file, it takes ownership of @fd and sets it to -1. Returns
  * false if the message exceeds a limit, or is a file without a descriptor. */
 static bool store_message(struct operation *op, uint32_t id, const union incoming *m, int *fd)
 {
+	if (id == REPOSITORY_POINT && !is_wanted(op, &m->point))
+		return true;
 	if (id == REPOSITORY_POINT && op->n_points < RESULTS_MAX) {
 		op->points = xrealloc(op->points, (op->n_points + 1) * sizeof *op->points);
 		op->points[op->n_points++] = m->point;

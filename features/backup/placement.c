@@ -31,11 +31,14 @@ static size_t count_jobs(const struct backups *b, const char *target)
 	return n;
 }
 
+/* Returns whether a task writes to the repository @key, and tells that task that it is in the way. */
 static bool has_writing_task(const struct backups *b, const struct repository_key *key)
 {
-	for (const struct task *t = b->tasks; t; t = t->next)
-		if (t->is_writer && is_same_key(&t->spec.source.key, key))
+	for (struct task *t = b->tasks; t; t = t->next)
+		if (t->is_writer && is_same_key(&t->spec.source.key, key)) {
+			t->is_awaited = true;
 			return true;
+		}
 	return false;
 }
 

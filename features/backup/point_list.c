@@ -8,7 +8,6 @@
 
 #include <string.h>
 
-#define POINTS_SHOWN_MAX 2000 /* the newest points; named snapshots are shown in addition */
 #define RESULT_BYTES_MAX (FRAME_BYTES_MAX - (64u << 10))
 
 struct point_row {
@@ -88,7 +87,8 @@ static void put_warnings(const void *row, struct result_out *out)
 static const struct result_key point_list_keys[] = {
 	{"points", RESULT_OBJECT | AS_STREAM, .of = &point_result, .help = "oldest first; with `at`, exactly one"},
 	{"repositories", RESULT_OBJECT | AS_STREAM, .of = &repository_result},
-	{"omitted", RESULT_INTEGER, FROM(omitted), .help = "the points that did not fit"},
+	{"omitted", RESULT_INTEGER, FROM(omitted), .help = "how many older points there are"},
+	{"next", RESULT_TIME | OR_NULL | MAY_LACK, FROM(next), .help = "the `before` of the page with those"},
 	{"warnings", RESULT_STRING | AS_LIST, .put = put_warnings},
 	{0},
 };
@@ -111,19 +111,33 @@ static void pack_point(struct task *t, const struct catalog *catalog, const stru
 	result_pack(p, &point_result, &row);
 }
 
+/* Returns the time at which the page begins. A page never splits a millisecond, which is all that `next` can express.
+ */
+static usec_t page_start(const struct point_list *l)
+{
+	size_t shown = 0;
+
+	for (size_t i = l->found->n_points; i-- > 0;)
+		if (!l->found->points[i].point.name[0] && ++shown == l->page)
+			return l->found->points[i].point.time / USEC_PER_MS * USEC_PER_MS;
+	return 0;
+}
+
 void point_list_pack(struct task *t, struct point_list *l)
 {
 	const struct catalog *catalog = l->found;
+	const usec_t start = page_start(l);
 	struct pack p = {.out = &t->answer};
 	unsigned position = 0;
 
 	(void)result_pack_until(&p, &point_list_result, l, &position);
 	for (size_t i = 0; i < catalog->n_points; i++)
-		if ((catalog->points[i].point.name[0] || i + POINTS_SHOWN_MAX >= catalog->n_points) &&
+		if ((catalog->points[i].point.name[0] || catalog->points[i].point.time >= start) &&
 		    p.out->len < RESULT_BYTES_MAX)
 			pack_point(t, catalog, &catalog->points[i], &p);
 		else
 			l->omitted++;
+	l->next = l->omitted ? start : 0;
 	(void)result_pack_until(&p, &point_list_result, l, &position);
 	for (size_t i = 0; i < catalog->n_sources && p.out->len < RESULT_BYTES_MAX; i++)
 		result_pack(&p, &repository_result,

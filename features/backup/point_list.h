@@ -15,6 +15,8 @@ struct point_list {
 	const struct description *descriptions; /* one for each of found->sources */
 	const struct err *warnings;
 	size_t n_warnings, omitted;
+	size_t page; /* how many points without a name to show; 0: all */
+	usec_t next;
 };
 
 /* Packs @l as the answer of @t, on the task's thread. Points that do not fit are counted in l->omitted. */

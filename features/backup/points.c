@@ -29,6 +29,7 @@ struct search {
 	size_t n_targets, n_warnings;
 	struct backup_source *rows; /* all repositories that the store records */
 	size_t n_rows;
+	size_t omitted;                   /* the points that were too old for their repository's page */
 	usec_t naming_time;               /* the time spent on reading the names of other clusters' VMs */
 	size_t n_recorded;                /* how many of found.sources, at its start, are from the store */
 	struct description *descriptions; /* one for each of found.sources; only in a listing */
@@ -166,7 +167,7 @@ static const char *find_name(const struct search *s, struct backup_source *sourc
  * that cluster's other repositories is pointless: the key is wrong, the target fails, or the time is up. */
 static bool read_name(struct search *s, struct backup_source *source)
 {
-	struct operation op = {.task = s->task, .request.operation = REPOSITORY_LIST};
+	struct operation op = {.task = s->task, .request = {.operation = REPOSITORY_LIST, .query.newest = 1}};
 	usec_t began = clock_boottime();
 
 	if (s->naming_time > NAMING_FOR)
@@ -270,15 +271,26 @@ static bool is_empty(const struct search *s, size_t source, const struct operati
 	return task_call(s->task, read_row_cb, &row) == 0 && row.points == 0;
 }
 
-/* Adds the points of the repository with the index @source to the catalog. */
+/* Returns the query for one repository's points: those that `at` may select, or else its share of the page. */
+static struct repository_query query_of(const struct backup_query *q)
+{
+	if (q->at[0])
+		return catalog_query_for(q->at);
+	return (struct repository_query){
+		.named = !q->before, .page = q->limit ? q->limit : BACKUP_PAGE_POINTS, .before = q->before};
+}
+
+/* Adds the wanted points of the repository with the index @source to the catalog. */
 static void list_source(struct search *s, size_t source)
 {
-	struct operation op = {.task = s->task, .request.operation = REPOSITORY_LIST};
+	struct operation op = {.task = s->task,
+			       .request = {.operation = REPOSITORY_LIST, .query = query_of(&s->task->query)}};
 	bool has_later = false;
 
 	s->task->spec.source = s->found.sources[source];
 	if (run(s, &op) < 0 && !is_empty(s, source, &op))
 		warn(s, &op);
+	s->omitted += s->task->query.at[0] ? 0 : op.result.omitted;
 	s->found.points = xrealloc(s->found.points, (s->found.n_points + op.n_points + 1) * sizeof *s->found.points);
 	for (size_t i = op.n_points; i-- > 0;) {
 		bool counts = !catalog_is_safety_snapshot(&op.points[i]);
@@ -500,8 +512,8 @@ void points_run(struct task *t)
 	if (rc == 0 && !t->query.at[0])
 		describe_volumes(s);
 	if (rc == 0)
-		point_list_pack(
-			t, &(struct point_list){&s->found, s->descriptions, s->warnings, .n_warnings = s->n_warnings});
+		point_list_pack(t, &(struct point_list){&s->found, s->descriptions, s->warnings, s->n_warnings,
+							s->omitted, .page = query_of(&t->query).page});
 	free(s->descriptions);
 	free(s->rows);
 	free(s->found.sources);

@@ -3,6 +3,7 @@
  * collection is one run of kedge-backup that deletes points and frees their space. */
 #include "features/backup/keep.h"
 
+#include "features/backup/prune_turns.h"
 #include "store/backups/verified.h"
 
 #include <errno.h>
@@ -13,7 +14,6 @@
 #define LOCKED_GRACE       (86400 * USEC_PER_SEC) /* how long readers may delay a prune before that is an error */
 #define DRY_RUN_POINTS_MAX 2000                   /* the most points that a dry run lists */
 #define LOCKED_WAIT        (3600 * USEC_PER_SEC)  /* a job's wait for readers; a crashed reader's lock expires sooner */
-#define LOCKED_PAUSE       (3 * USEC_PER_SEC)
 #define NOTE_BACKOFF       (500 * USEC_PER_MS)
 
 /* ---- ownership and the repository's row ---- */
@@ -271,38 +271,6 @@ static int collect_once(struct task *t, const char *point, struct repository_res
 	return rc;
 }
 
-static int stop_writing_cb(struct task *t, void *)
-{
-	t->is_writer = false;
-	return 0;
-}
-
-/* Makes the task the repository's writer again after a pause. Returns -EREMOTE, which restarts the job, if another
- * writer has claimed the repository or is running. */
-static int resume_writing_cb(struct task *t, void *)
-{
-	struct store_repository row;
-	bool is_owner = store_repository(t->backups->config.store, &t->spec.source.key, &row) && row.gen == t->gen;
-
-	for (const struct task *other = t->backups->tasks; other; other = other->next)
-		is_owner &=
-			!other->is_writer || memcmp(&other->spec.source.key, &t->spec.source.key, sizeof row.key) != 0;
-	t->is_writer = is_owner;
-	if (!is_owner)
-		t->gen = 0;
-	return is_owner ? 0 : -EREMOTE;
-}
-
-/* Pauses for LOCKED_PAUSE, during which other tasks may write to the repository. */
-static int let_others_write(struct task *t)
-{
-	int rc = task_call(t, stop_writing_cb, NULL);
-
-	if (rc == 0)
-		rc = task_sleep(t, LOCKED_PAUSE);
-	return rc < 0 ? rc : task_call(t, resume_writing_cb, NULL);
-}
-
 /* Runs one collection, and sets @ret_more if there is more space to free. If a reader's lock is in the way, a job keeps
  * trying for LOCKED_WAIT (B11). A scheduled prune gives up, and runs again after the next backup. */
 static int collect(struct task *t, const char *point, bool *ret_more)
@@ -315,7 +283,7 @@ static int collect(struct task *t, const char *point, bool *ret_more)
 	while (result.outcome == REPOSITORY_LOCKED && t->job.error[0] &&
 	       clock_cluster() < t->job.created + LOCKED_WAIT) {
 		log_info("job %s is waiting: %s", t->job.id, t->error.text);
-		rc = let_others_write(t);
+		rc = prune_give_way(t);
 		if (rc < 0)
 			break;
 		rc = collect_once(t, point, &result);
@@ -327,11 +295,14 @@ static int collect(struct task *t, const char *point, bool *ret_more)
 int repository_prune(struct task *t)
 {
 	bool more;
-	int rc;
+	int rc = collect(t, "", &more);
 
-	do
-		rc = collect(t, "", &more);
-	while (more && t->job.id[0]);
+	while (rc == 0 && more) {
+		if (prune_must_give_way(t))
+			rc = prune_give_way(t);
+		if (rc == 0)
+			rc = collect(t, "", &more);
+	}
 	return rc;
 }
 
@@ -340,8 +311,10 @@ static int check_forget(struct task *t)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
 	bool exists = false, is_snapshot = false;
-	int rc = operation_run(&list);
+	int rc;
 
+	text_fit(list.request.query.prefix, sizeof list.request.query.prefix, t->spec.point);
+	rc = operation_run(&list);
 	for (size_t i = 0; i < list.n_points; i++) {
 		if (strcmp(list.points[i].id, t->spec.point) != 0)
 			continue;
@@ -392,8 +365,14 @@ static void pack_retention(const struct operation *op, struct pack *p)
 		pack_effect("warning", "backup", spec->source.vm, text, p);
 }
 
-/* Packs the answer of a dry run: one effect for each point that @op would delete. */
-static void pack_losses(const struct operation *op, struct pack *p)
+/* Counts the points of a dry run in @total, and keeps those that its answer lists. */
+static bool count_loss_cb(void *total, const struct repository_point *)
+{
+	return ++*(size_t *)total <= DRY_RUN_POINTS_MAX;
+}
+
+/* Packs the answer of a dry run: one effect for each of the @total points that @op would delete. */
+static void pack_losses(const struct operation *op, size_t total, struct pack *p)
 {
 	const struct backup_source *source = &op->task->spec.source;
 	char time[32], text[REASON_BYTES_MAX + 2 * NAME_BYTES_MAX];
@@ -405,7 +384,7 @@ static void pack_losses(const struct operation *op, struct pack *p)
 	pack_key(p, "effects");
 	pack_array(p);
 	pack_retention(op, p);
-	for (size_t i = 0; i < op->n_points && i < DRY_RUN_POINTS_MAX; i++) {
+	for (size_t i = 0; i < op->n_points; i++) {
 		const struct repository_point *point = &op->points[i];
 		bool is_snapshot = name_is_valid(point->name);
 
@@ -415,22 +394,25 @@ static void pack_losses(const struct operation *op, struct pack *p)
 		pack_effect("erase", is_snapshot ? "snapshot" : "point", is_snapshot ? point->name : point->id, text,
 			    p);
 	}
-	if (op->result.forgotten > op->n_points) {
+	if (op->result.forgotten > total) {
 		(void)snprintf(text, sizeof text, "forgets %zu points that are missing or unreadable on %s",
-			       op->result.forgotten - op->n_points, source->key.target);
+			       op->result.forgotten - total, source->key.target);
 		pack_effect("erase", "backup", source->vm, text, p);
 	}
 	pack_end(p);
-	if (op->n_points > DRY_RUN_POINTS_MAX)
-		pack_kv_u64(p, "effects_omitted", op->n_points - DRY_RUN_POINTS_MAX);
+	if (total > op->n_points)
+		pack_kv_u64(p, "effects_omitted", total - op->n_points);
 	pack_end(p);
 }
 
 /* An error is answered with PROTO_E_INVALID, because the real command reports a failed job with that code. */
 void repository_dry_run(struct task *t)
 {
-	struct operation op = {
-		.task = t, .request = {.operation = REPOSITORY_COLLECT_DRY_RUN, .accept_loss = t->spec.accept_loss}};
+	size_t total = 0;
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_COLLECT_DRY_RUN, .accept_loss = t->spec.accept_loss},
+			       .filter = count_loss_cb,
+			       .filter_ctx = &total};
 	struct buf needed = {0};
 	int rc = t->spec.point[0] ? check_forget(t) : keep_complete_prune(t, &op.request, &needed);
 
@@ -440,7 +422,7 @@ void repository_dry_run(struct task *t)
 	if (rc == 0)
 		rc = operation_run(&op);
 	if (rc == 0)
-		pack_losses(&op, &(struct pack){.out = &t->answer});
+		pack_losses(&op, total, &(struct pack){.out = &t->answer});
 	else if (t->control.cancel)
 		(void)err_set(&t->error, PROTO_E_TIMED_OUT, "the backups could not be read in time; try again");
 	else

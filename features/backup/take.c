@@ -3,6 +3,7 @@
  * marks the VM's disks, which fixes their content at one instant. It then passes a read-only view of each disk, and the
  * VM's definition, to kedge-backup. For a built-in snapshot, reflink copies (shadows) can replace the views. */
 #include "features/backup/internal.h"
+#include "features/backup/prune_turns.h"
 #include "base/storage/data_file.h"
 #include "features/backup/keep.h"
 #include "features/backup/freezing.h"
@@ -435,7 +436,7 @@ static int mark(struct task *t, struct capture *c)
  * and -EINVAL if the name is otherwise in use. */
 static int find_snapshot(struct task *t, const char *name)
 {
-	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	struct operation list = {.task = t, .request = {.operation = REPOSITORY_LIST, .query.named = true}};
 	int rc = operation_run(&list);
 
 	for (size_t i = 0; rc == 0 && i < list.n_points; i++) {
@@ -585,8 +586,7 @@ void take_scheduled(struct task *t)
 		(void)task_sleep(t, CLAIM_BACKOFF);
 		return;
 	}
-	if (repository_row(t, &row) == 0 && row.gen == t->gen &&
-	    (t->is_target_full || (rc == 0 && backup_age(row.collected, row.attempted) >= t->rules.prune_interval)) &&
-	    repository_prune(t) < 0)
-		log_warning("vm %s: pruning of %s failed: %s", source->vm, source->key.target, t->error.text);
+	if (repository_row(t, &row) == 0 && row.gen == t->gen)
+		prune_after_backup(t, t->is_target_full || (rc == 0 && backup_age(row.collected, row.attempted) >=
+									       t->rules.prune_interval));
 }

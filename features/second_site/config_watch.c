@@ -127,8 +127,9 @@ static int begin_cb(struct task *t, void *arg)
  * its configuration. */
 static int find_configuration(struct config_watch *c, struct repository_point *ret)
 {
-	struct operation op = {.task = &c->task,
-			       .request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC}};
+	struct operation op = {
+		.task = &c->task,
+		.request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC, .query.newest = 1}};
 	struct backup_source *source = &c->task.spec.source;
 	int rc;
 

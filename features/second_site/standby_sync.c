@@ -193,8 +193,9 @@ static bool may_ignore(const struct standby_sync *p, const struct operation *op,
  * newest backup is chosen. */
 static int consider_repository(struct standby_sync *p, const char *directory, struct backup_source *ret)
 {
-	struct operation op = {.task = p->task,
-			       .request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC}};
+	struct operation op = {
+		.task = p->task,
+		.request = {.operation = REPOSITORY_LIST, .patience_sec = LIST_TIMEOUT_SEC, .query.newest = 1}};
 	struct backup_source *source = &p->task->spec.source;
 	char path[2 * sizeof op.entries->name], identity[UUID_BYTES];
 	int rc;

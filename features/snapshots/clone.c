@@ -10,7 +10,7 @@
 
 int builtin_find_point(struct task *t, const char *name)
 {
-	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	struct operation list = {.task = t, .request = {.operation = REPOSITORY_LIST, .query.named = true}};
 	struct store_repository row;
 	int rc = repository_row(t, &row);
 

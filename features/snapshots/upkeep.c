@@ -72,7 +72,8 @@ static void keep_abandoned(struct task *t, struct operation *list)
  * former copies. Returns 1, without doing so, if the repository has no snapshot that is still needed. */
 static int clean_repository(struct task *t, const struct store_repository *row)
 {
-	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	struct operation list = {.task = t,
+				 .request = {.operation = REPOSITORY_LIST, .query = {.newest = 1, .named = true}}};
 	int rc = operation_run(&list);
 	size_t listed = list.n_points;
 	struct err unrepaired = {0};
@@ -222,8 +223,10 @@ static int may_tidy_cb(struct task *t, void *)
 static bool is_forgotten(struct task *t)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
-	bool is_gone = operation_run(&list) == 0;
+	bool is_gone;
 
+	text_fit(list.request.query.prefix, sizeof list.request.query.prefix, t->spec.point);
+	is_gone = operation_run(&list) == 0;
 	for (size_t i = 0; i < list.n_points; i++)
 		is_gone &= strcmp(list.points[i].id, t->spec.point) != 0;
 	operation_close(&list);

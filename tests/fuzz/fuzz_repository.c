@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a backup target returns: listings, and the documents of a repository as they are after decryption. */
 #include "features/backup/repository/index_file.h"
+#include "features/backup/repository/ledger_page.h"
 #include "features/backup/repository/target.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -35,7 +36,16 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 
 	if (i < ARRAY_LEN(seeds))
 		buf_printf(ret, "%s", seeds[i]);
-	return i < ARRAY_LEN(seeds);
+	if (i == ARRAY_LEN(seeds)) {
+		struct ledger_entry branch = {.level = 1, .branch = {.level = 1, .points = 1, .prefixes = "0123"}};
+		struct ledger_entry point = {.point = {.number = 2, .time = 3, .name = "a"}};
+
+		memcpy(branch.branch.page, &ID[1], 2 * sizeof(struct id));
+		memcpy(point.point.id, &ID[1], 2 * sizeof(struct id));
+		ledger_entry_print(&branch, ret);
+		ledger_entry_print(&point, ret);
+	}
+	return i <= ARRAY_LEN(seeds);
 }
 
 void fuzz_begin(void)
@@ -106,6 +116,26 @@ static void parse_index(const struct buf *input)
 	buf_free(&scanned);
 }
 
+static void parse_ledger(const struct buf *input)
+{
+	struct buf entries = {};
+
+	if (ledger_page_parse(input, LEDGER_LEVELS, &entries) == 0) {
+		const struct ledger_branch all = ledger_page_describe(&entries);
+
+		CHECK(all.level <= LEDGER_LEVELS);
+		for (size_t i = 0; i < COUNT(struct ledger_entry, &entries); i++) {
+			const struct ledger_entry *entry = ITEMS(struct ledger_entry, &entries) + i;
+
+			if (entry->level)
+				(void)ledger_branch_may_have(&entry->branch, "01234567");
+			else
+				CHECK(ledger_branch_may_have(&all, entry->point.id));
+		}
+	}
+	buf_free(&entries);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	static const struct key key = {{1}, {2}, {3}};
@@ -120,6 +150,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	parse_point(json);
 	json_decref(json);
 	parse_index(&input);
+	parse_ledger(&input);
 	if (pack_header_parse(&input, &sealed) == 0)
 		CHECK(COUNT(struct blob, &sealed) <= input.len / 37);
 	if (tree_parse(&input, &tree) < 0)

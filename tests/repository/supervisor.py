@@ -23,6 +23,7 @@ import rpc  # noqa: E402
 CHUNK = 64 << 10
 MIB = 1 << 20
 DEADLINE_S = 300
+MANY_POINTS = 128
 PASSWORD = "0123456789abcdef-not-random-0123456789abcdef"
 EPOCH = 1767571200  # Monday, 2026-01-05, 00:00 UTC
 
@@ -41,7 +42,7 @@ MESSAGES = {
                     bytes_per_sec=0, quota_bytes=0, repack_bytes=0, patience_sec=0, wants_shadows=False, held_before=0,
                     wants_digests=False, reads_changes=False, deltas_before=0, shares_link=False, reader="",
                     first_slice=0, lists_clusters=False, wants_lookup=False, needed=b"", shortens=False,
-                    reads_new=False),
+                    reads_new=False, many_points=0, newest=0, named=False, prefix="", page=0, before=0),
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
                      no_proxy="", copies=0, as_of=0, is_awaited=False, name="", cluster="", is_rotated=False,
                      is_prepared=False, newest="", lists_in_state=False),
@@ -55,13 +56,13 @@ MESSAGES = {
     "progress": dict(done=0, total=0, sent=0, received=0),
     "commit": dict(revision=0, state=b"", base="", points=0, newest="", newest_time=0, stored_bytes=0, number=0,
                    changes=b""),
-    "answer": dict(committed=False),
+    "answer": dict(committed=False, must_yield=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
                    is_untouched=False, lost_bytes=0, has_damage=False, slices=0, total_bytes=0, free_bytes=0,
                    recycle_bin="", is_bin_unproven=False, lookup_error="", held=0, is_bucket=False,
                    has_read_lifecycle=False, expiry_rule="", expiry_days=0, archives=False, has_versions=False,
                    versions_days=0, can_erase_versions=False, is_lock_enabled=False, lock_days=0, lock_mode="",
-                   extends_lock=False, credentials_expire=0),
+                   extends_lock=False, credentials_expire=0, omitted=0, latest=0),
 }
 
 
@@ -137,18 +138,19 @@ class Operation:
     """One process. @inputs(has_base) returns its disks by name. @on_commit(commit) runs before each compare-and-set."""
 
     def __init__(self, repository, name, inputs=lambda has_base: {}, files=None, start=None, listener=None,
-                 on_commit=lambda commit: None, cache="cache", **request):
+                 on_commit=lambda commit: None, cache="cache", must_yield=False, **request):
         self.repository, self.record = repository, repository.record
         self.generation = self.record.generation
         self.inputs, self.files, self.start, self.listener = inputs, files or {}, start or {}, listener
-        self.on_commit = on_commit
+        self.on_commit, self.must_yield = on_commit, must_yield
         self.seen = {kind: [] for kind in MESSAGES}
         self.servers, self.failure, self.peak_bytes = [], None, 0
         self.socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:
             self.process = subprocess.Popen([*repository.prefix, harness.BUILD + "/kedge-backup"], stdin=theirs)
         self.send("request", operation=OPERATIONS.index(name), cache=os.path.join(repository.scratch, cache),
-                  generation=self.generation, revision=self.record.revision, state=self.record.state, **request)
+                  generation=self.generation, revision=self.record.revision, state=self.record.state,
+                  **{"many_points": repository.many_points, **request})
         self.send("location", **repository.location)
         self.thread = threading.Thread(target=self._supervise, daemon=True)
         self.thread.start()
@@ -207,7 +209,7 @@ class Operation:
             record.revision += 1
             record.state, record.points, record.newest = commit.state, commit.points, commit.newest
             record.base, record.stored_bytes = commit.base or record.base, commit.stored_bytes
-        self.send("answer", committed=is_committed)
+        self.send("answer", committed=is_committed, must_yield=self.must_yield)
 
     def is_done(self):
         return not self.thread.is_alive()
@@ -242,11 +244,12 @@ class Repository:
         self.prefix = []  # a command that runs kedge-backup
         self.expected = {}  # the disks of each point, by its time
         self.clock = EPOCH
+        self.many_points = MANY_POINTS
 
     def stranger(self, **location):
         """The same repository for a cluster that knows nothing about it."""
         other = Repository(tempfile.mkdtemp(dir=self.scratch), self.directory, **{**self.location, **location})
-        other.expected, other.clock = self.expected, self.clock
+        other.expected, other.clock, other.many_points = self.expected, self.clock, self.many_points
         return other
 
     def run(self, name, expect="ok", **options):

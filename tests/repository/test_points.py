@@ -295,7 +295,7 @@ class Collections(Case):
             r.backup({"vda": disk})
             disk.write(i * MIB, bytes(MIB // 2))
         r.backup({"vda": disk})
-        self.assertTrue(r.run("collect", last=1, repack_bytes=1).more)
+        self.assertTrue(r.run("collect", last=1, repack_bytes=1, must_yield=True).more)
         r.check()
         result = r.run("collect", last=1)
         self.assertFalse(result.more)

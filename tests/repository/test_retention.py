@@ -109,6 +109,10 @@ class Retention(Points):
         self.nights([1, 2], {}, inherits_keep=True)
         self.assertEqual(self.prune({"daily": 1}), ([1, 2], 1))
 
+    def test_accepting_a_loss_still_reports_the_earlier_retention(self) -> None:
+        self.nights([0, 1, 2], {"daily": 3})
+        self.assertEqual(self.prune({"daily": 1}, accept_loss=True), ([0, 1, 2], 2))
+
     def test_the_repository_alone_has_the_retention(self) -> None:
         self.nights([0, 40, 41], {"monthly": 2})
         self.assertIn(b"keep-monthly=2", self.repository.restic("--no-lock", "snapshots", "--json"))

@@ -2,6 +2,7 @@
  * Listings of backups, the export of a target's key, and the alerts of backups. */
 #include "features/backup/api/backups.h"
 
+#include "base/date.h"
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/kinds.h"
 #include "agent/api/requests/scope.h"
@@ -30,6 +31,9 @@ const struct param params_backup_points[] = {
 	{"target", PARAM_STRING, .help = "look only at this backup target"},
 	{"cluster", PARAM_STRING, .help = "look only at the backups of the cluster whose ID begins with this"},
 	{"at", PARAM_STRING, .help = "select one point: latest, a snapshot, an ID, or the last one up to a UTC time"},
+	{"limit", PARAM_INTEGER,
+	 .help = "the size of a page, up to 2000, the default; the first also has all named snapshots"},
+	{"before", PARAM_STRING, .help = "list the page of points before this time, such as the `next` of a result"},
 	{0},
 };
 
@@ -96,6 +100,24 @@ int backup_check_target(struct api *api, const char *name, struct err *e)
 
 /* ---- listings ---- */
 
+static int read_page(const struct msgpack_object *params, struct backup_query *ret, struct err *e)
+{
+	const struct msgpack_object *limit = unpack_key(params, "limit"), *before = unpack_key(params, "before");
+	uint64_t size = BACKUP_PAGE_POINTS;
+	char time[DIGEST_BYTES_MAX];
+
+	if ((limit || before) && (!ret->vm[0] || ret->at[0]))
+		return err_set(e, PROTO_E_INVALID,
+			       "limit and before page through a VM's points; give its name, and no at");
+	if (limit && (!unpack_u64(limit, &size) || size < 1 || size > BACKUP_PAGE_POINTS))
+		return err_set(e, PROTO_E_INVALID, "invalid limit: expected a number from 1 to %d", BACKUP_PAGE_POINTS);
+	if (before &&
+	    (!unpack_str(before, time, sizeof time) || !date_parse_rfc3339(time, &ret->before) || !ret->before))
+		return err_set(e, PROTO_E_INVALID, "invalid before: expected a time such as 2026-03-01T14:30:00Z");
+	ret->limit = (uint32_t)size;
+	return 0;
+}
+
 /* Reads and validates the parameters of backup.points into @ret. */
 static int read_query(struct api *api, const struct msgpack_object *params, struct backup_query *ret, struct err *e)
 {
@@ -107,6 +129,8 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 		return PROTO_E_INVALID;
 	if (at && (!ret->vm[0] || !unpack_str(at, ret->at, sizeof ret->at) || !ret->at[0]))
 		return err_set(e, PROTO_E_INVALID, "expected a VM and a point: a snapshot, an ID or a UTC time");
+	if (read_page(params, ret, e) < 0)
+		return PROTO_E_INVALID;
 	if (store_target_is_builtin(ret->target) || (ret->vm[0] && !ret->target[0]))
 		return 0;
 	return backup_check_target(api, ret->target, e);

@@ -16,11 +16,20 @@
 
 #define VOLUME_PREFIX "volume:"
 
+/* Only `backup ls` has --limit and --before. A node of the previous release refuses them. */
 static int call_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
+	struct time_period period = {};
+	uint64_t limit = 0;
+
+	if (args->limit && !size_parse(args->limit, &limit))
+		return err_set(e, PROTO_E_INVALID, "--limit must be a number");
+	if (option_value(args, "--before") && time_read_period(args, "--before", &period, e) < 0)
+		return e->code;
 	return ask_call(args, ASK_READ, "backup.points",
 			ARGS(ARG_STR("name", vm), ARG_STR("at", at), ARG_STR("target", option_value(args, "--target")),
-			     ARG_STR("cluster", args->cluster)),
+			     ARG_STR("cluster", args->cluster), ARG_STR("before", period.until),
+			     ARG_IF(args->limit, ARG_U64("limit", limit))),
 			ret, e);
 }
 
@@ -359,6 +368,19 @@ static int list_points(const struct args *args, const char *name, struct rpc_ans
 		       is_volume ? "volume" : "VM", name);
 }
 
+/* Says how many points the page @result leaves out, and how to get the next page. */
+static void print_omitted(const struct msgpack_object *result)
+{
+	unsigned long long omitted = number_of(result, "omitted");
+	char next[TIME_BYTES];
+
+	(void)fflush(stdout);
+	if (omitted && *text_of(result, "next", next, sizeof next))
+		print_warning("%llu older points are not shown; list them with --before %s", omitted, next);
+	else if (omitted)
+		print_warning("%llu older points are not shown; they can still be selected by time", omitted);
+}
+
 int command_backup_ls(const struct args *args, struct err *e)
 {
 	const char *vm = args->n_words ? args->words[0] : NULL;
@@ -366,6 +388,8 @@ int command_backup_ls(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	int rc;
 
+	if (!vm && (args->limit || option_value(args, "--before")))
+		return err_set(e, PROTO_E_INVALID, "backup ls: --limit and --before need a VM");
 	if (!vm && !option_value(args, "--target") && !args->cluster)
 		return list_summary(args, e);
 	rc = list_points(args, vm, &answer, e);
@@ -378,9 +402,7 @@ int command_backup_ls(const struct args *args, struct err *e)
 		print_points(rows, unpack_key(answer.result, "repositories"));
 	else if (rc == 0)
 		print_repositories(rows);
-	if (number_of(answer.result, "omitted"))
-		print_warning("%llu older points are not shown; they can still be selected by time",
-			      (unsigned long long)number_of(answer.result, "omitted"));
+	print_omitted(answer.result);
 	rpc_free(&answer);
 	return rc;
 }

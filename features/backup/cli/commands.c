@@ -60,11 +60,14 @@ static const struct command backup_commands[] = {
 	 "see kedge explain backup-target.\n"
 	 "Instead of a VM, name volume:NAME or site:configuration.",
 	 "--label --target --freeze --crash-consistent --detach", 1 | FOR_EACH, command_backup_run},
-	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
+	{"backup ls", "[VM] [--target NAME] [--cluster ID] [--before TIME] [--limit N]",
+	 "list the backups, or the points of a VM",
 	 "  kedge backup ls                 # this cluster's backups and their state\n"
 	 "  kedge backup ls web             # the points of a VM\n"
-	 "  kedge backup ls --target nas    # the VMs on a target, also those of other clusters",
-	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
+	 "  kedge backup ls --target nas    # the VMs on a target, also those of other clusters\n"
+	 "It shows a VM's named snapshots and its newest 2000 other points, or fewer with --limit.\n"
+	 "--before shows older points.",
+	 "--target --cluster --before --limit", 1 | MAY_LACK_LAST, command_backup_ls},
 	{"backup pause", "[POLICY] --for DURATION [--target NAME] [--reason TEXT] [--dry-run]",
 	 "pause scheduled backups for a time",
 	 "  kedge backup pause --for 8h --reason \"new NAS\"\n"

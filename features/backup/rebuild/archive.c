@@ -268,14 +268,23 @@ int archive_open(struct rebuild *r)
 	return rc < 0 ? rc : task_sleep(r->task, 0);
 }
 
+static void free_points(struct archive_point *points, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		buf_free(&points[i].disks);
+		free(points[i].error);
+	}
+	free(points);
+}
+
 void archive_free(struct archive *a)
 {
 	for (size_t i = 0; a && i < a->n_repositories; i++) {
-		for (size_t k = 0; k < a->repositories[i].n_points; k++) {
-			buf_free(&a->repositories[i].points[k].disks);
-			free(a->repositories[i].points[k].error);
-		}
-		free(a->repositories[i].points);
+		struct archive_repository *repository = &a->repositories[i];
+
+		free_points(repository->points, repository->n_points);
+		free_points((void *)repository->older.data, repository->older.len / sizeof *repository->points);
+		buf_free(&repository->numbers);
 	}
 	if (a)
 		free(a->repositories);
@@ -283,6 +292,8 @@ void archive_free(struct archive *a)
 }
 
 /* ---- listing and reading points ---- */
+
+constexpr uint32_t FIRST_POINTS = 64; /* only the search for a disk that has moved needs more points */
 
 /* Returns whether the rebuild may use @point. An image ignores the requested time, because all its points are the
  * same. */
@@ -307,11 +318,77 @@ static int compare_newest_first(const void *a, const void *b)
 	return (x->time < y->time) - (x->time > y->time);
 }
 
-/* Lists the points of @repository once. Unless a time was requested, the order of their commits counts, because a
- * clock may have been wrong. */
+/* Returns the query for the newest points of @repository that is_usable() accepts, and for its last one. */
+static struct repository_query query_of(const struct archive *a, const struct archive_repository *repository)
+{
+	usec_t before = catalog_end_of(a->rebuild->request.name);
+
+	if (a->as_of && strcmp(repository->source.key.target, own_target(a)) != 0 && (!before || a->as_of < before))
+		before = a->as_of + 1;
+	if (!before || subject_kind(repository->source.key.uuid) == SUBJECT_IMAGE)
+		return (struct repository_query){.newest = FIRST_POINTS};
+	return (struct repository_query){.newest = 1, .named = true, .page = FIRST_POINTS, .before = before};
+}
+
+/* Records which points the first listing @op of @repository has, and up to which time it may lack some. */
+static void note_reach(struct archive_repository *repository, const struct operation *op)
+{
+	usec_t earliest = USEC_INFINITY;
+	size_t unnamed = 0;
+
+	for (const struct repository_point *p = op->points; p && p < op->points + op->n_points; p++) {
+		buf_append(&repository->numbers, &p->number, sizeof p->number);
+		unnamed += !p->name[0];
+		if (!p->name[0] && (op->request.query.page ? p->time < earliest : unnamed == 1))
+			earliest = p->time;
+	}
+	repository->reach = unnamed >= FIRST_POINTS ? earliest : 0;
+}
+
+/* The listing of a repository's older points. */
+struct older_listing {
+	const struct archive *archive;
+	struct archive_repository *repository;
+	size_t passed; /* how many of the first listing's numbers are lower than the present one */
+};
+
+static bool add_older_cb(void *ctx, const struct repository_point *p)
+{
+	struct older_listing *l = ctx;
+	const uint64_t *numbers = (const void *)l->repository->numbers.data;
+	const size_t n = l->repository->numbers.len / sizeof *numbers;
+	struct archive_point point = {.repository = l->repository, .time = p->time};
+
+	while (l->passed < n && numbers[l->passed] < p->number)
+		l->passed++;
+	text_fit(point.id, sizeof point.id, p->id);
+	if (l->passed < n && numbers[l->passed] != p->number && is_usable(l->archive, l->repository, p))
+		buf_append(&l->repository->older, &point, sizeof point);
+	return false;
+}
+
+void archive_list_older(struct archive *a, struct archive_repository *repository, usec_t after)
+{
+	struct operation op = {.task = a->rebuild->task,
+			       .request.operation = REPOSITORY_LIST,
+			       .filter = add_older_cb,
+			       .filter_ctx = &(struct older_listing){.archive = a, .repository = repository}};
+
+	if (repository->reach <= after)
+		return;
+	repository->reach = 0;
+	op.task->spec = (struct backup_job){.source = repository->source};
+	if (operation_run(&op) < 0)
+		doubt_unlisted(repository, op.task->error.text);
+	operation_close(&op);
+}
+
+/* Lists the newest points of @repository once. Unless a time was requested, the order of their commits counts, because
+ * a clock may have been wrong. */
 static void list_points(const struct archive *a, struct archive_repository *repository)
 {
-	struct operation op = {.task = a->rebuild->task, .request.operation = REPOSITORY_LIST};
+	struct operation op = {.task = a->rebuild->task,
+			       .request = {.operation = REPOSITORY_LIST, .query = query_of(a, repository)}};
 
 	if (repository->is_listed)
 		return;
@@ -319,12 +396,12 @@ static void list_points(const struct archive *a, struct archive_repository *repo
 	op.task->spec = (struct backup_job){.source = repository->source};
 	if (operation_run(&op) < 0 && op.result.outcome != REPOSITORY_NOT_FOUND)
 		doubt_unlisted(repository, op.task->error.text);
+	repository->newest = op.result.latest;
+	note_reach(repository, &op);
 	repository->points = xcalloc(op.n_points + 1, sizeof *repository->points);
 	for (size_t i = op.n_points; i-- > 0;) {
 		struct archive_point *point = &repository->points[repository->n_points];
 
-		if (op.points[i].time > repository->newest)
-			repository->newest = op.points[i].time;
 		if (!is_usable(a, repository, &op.points[i]))
 			continue;
 		*point = (struct archive_point){.repository = repository, .time = op.points[i].time};

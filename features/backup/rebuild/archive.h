@@ -30,8 +30,11 @@ struct archive_repository {
 	bool is_former;    /* the configuration records it, but no longer has its subject */
 	bool is_listed;
 	usec_t newest;                /* of all points that are listed, also those that the rebuild may not use */
-	struct archive_point *points; /* those up to the requested time, newest first */
+	struct archive_point *points; /* the newest of those up to the requested time, newest first */
 	size_t n_points;
+	usec_t reach;       /* @points may lack points up to this time; 0: it has all, or @older has the rest */
+	struct buf numbers; /* uint64_t: the numbers of the first listing's points, ascending */
+	struct buf older;   /* struct archive_point */
 	struct archive_doubt doubt;
 };
 
@@ -50,6 +53,8 @@ void archive_free(struct archive *a);
 
 /* Sets the points and the doubt of @repository, unless that was done before. */
 void archive_list(struct archive *a, struct archive_repository *repository);
+/* Sets the older points of the listed @repository, unless none of them is after the time @after. */
+void archive_list_older(struct archive *a, struct archive_repository *repository, usec_t after);
 /* Returns the newest point of the subject @uuid that is not known to be unreadable, or NULL. Raises @doubt if another
  * one may be hidden. */
 struct archive_point *archive_choose(struct archive *a, const char *uuid, struct archive_doubt *doubt);

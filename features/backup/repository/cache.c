@@ -36,6 +36,8 @@ static const char schema[] =
 	"CREATE TABLE IF NOT EXISTS listed (pack INT, file INT, PRIMARY KEY (pack, file)) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS blobs (id INTEGER PRIMARY KEY, prefix INT, hash BLOB, is_tree INT, pack INT,"
 	" start INT, length INT, plain_length INT, is_damaged INT DEFAULT 0);"
+	"CREATE TABLE IF NOT EXISTS complete (tree BLOB PRIMARY KEY) WITHOUT ROWID;"
+	"CREATE INDEX IF NOT EXISTS damaged_packs ON packs (counts) WHERE is_damaged;"
 	"CREATE INDEX IF NOT EXISTS blobs_by_pack ON blobs (pack);" PREFIX_INDEX;
 
 struct statement {
@@ -146,6 +148,11 @@ int cache_open(const char *repository, struct cache **ret, struct err *e)
 		cache_clear(c);
 		(void)CACHE_RUN(c, "REPLACE INTO facts VALUES ('repository', ?)", "h", &id);
 	}
+	/* Earlier releases keep the complete trees in this fact. If one has changed it, the table may be wrong. */
+	if (!CACHE_RUN(c, "SELECT 1 FROM facts WHERE name = 'complete' AND value = x'00'", "")) {
+		cache_set_complete(c, NULL);
+		(void)CACHE_RUN(c, "REPLACE INTO facts VALUES ('complete', x'00')", "");
+	}
 	*ret = c;
 	return 0;
 }
@@ -154,7 +161,7 @@ void cache_clear(struct cache *c)
 {
 	exit_on_error(c, sqlite3_exec(c->db,
 				      "DELETE FROM snapshots; DELETE FROM files; DELETE FROM packs; DELETE FROM listed;"
-				      "DELETE FROM blobs; DELETE FROM facts WHERE name != 'repository'",
+				      "DELETE FROM blobs; DELETE FROM complete",
 				      NULL, NULL, NULL));
 	cache_drop_tree_packs(c);
 }
@@ -386,16 +393,15 @@ void cache_set_damaged(struct cache *c, int64_t pack, int64_t blob)
 	cache_set_complete(c, NULL);
 }
 
-/* The IDs are concatenated in one value, which is the one that earlier releases clear or replace. */
 void cache_set_complete(struct cache *c, const struct id *tree)
 {
-	(void)CACHE_RUN(c,
-			"INSERT INTO facts VALUES ('complete', ?1)"
-			" ON CONFLICT (name) DO UPDATE SET value = CAST(ifnull(value, '') || ?1 AS BLOB)",
-			"h", tree);
+	if (tree)
+		(void)CACHE_RUN(c, "INSERT OR IGNORE INTO complete VALUES (?)", "h", tree);
+	else
+		(void)CACHE_RUN(c, "DELETE FROM complete", "");
 }
 
 bool cache_is_complete(struct cache *c, const struct id *tree)
 {
-	return CACHE_RUN(c, "SELECT 1 FROM facts WHERE name = 'complete' AND instr(value, ?)", "h", tree) != 0;
+	return CACHE_RUN(c, "SELECT 1 FROM complete WHERE tree = ?", "h", tree) != 0;
 }

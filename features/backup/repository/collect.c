@@ -5,7 +5,9 @@
  * before it changes anything (B13). Unused packs are deleted first. Partly used packs are rewritten afterwards, when a
  * target that was full has space again. */
 #include "features/backup/repository/deltas/object.h"
+#include "features/backup/repository/ledger.h"
 #include "features/backup/repository/lookup.h"
+#include "features/backup/repository/repack.h"
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
@@ -13,34 +15,24 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REPACK_BYTES     (1ULL << 30)
-#define USED_PERCENT_MIN 75
-#define SMALL_PACK_BYTES (1u << 20)
-#define SMALL_PACKS_MAX  16
-#define NOTHING_DELETED  "nothing was deleted"
+#define NOTHING_DELETED "nothing was deleted"
+
+constexpr size_t SNAPSHOT_BATCH = 1000; /* how many snapshot files are deleted before a waiting backup gets its turn */
 
 struct collection {
 	struct repository *r;
 	struct marks marks;
 	struct deletions deletions;
-	/* Cache rows of the packs to rewrite: those with too much unused data, and small packs. */
-	struct buf sparse, small;
-	struct buf foreseen; /* struct repository_point: the points that a dry run would prune */
-	uint64_t budget;     /* the bytes that this run may still rewrite */
+	struct repack repack;
+	struct buf foreseen; /* struct point_summary: the points that a dry run would prune */
 	uint32_t forgotten;
 };
 
 /* Fails if the state and the target's snapshot files disagree, because deleting is then unsafe (B13). */
 static int check_points(struct repository *r, struct err *e)
 {
-	uint64_t found = 0, previous = 0;
+	uint64_t found = points_count_live(r);
 
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
-		uint64_t number = ITEMS(struct point, &r->points)[i].info.number;
-
-		found += number != previous && state_is_live(&r->state, number);
-		previous = number;
-	}
 	if (r->request.state.n == 0)
 		return err_set(e, -EBADMSG,
 			       NOTHING_DELETED ": the cluster has no record of this repository; run a backup first");
@@ -67,17 +59,17 @@ static int check_points(struct repository *r, struct err *e)
  * snapshot file. */
 static void forget(struct collection *c, const bool *keeps)
 {
-	struct point *points = ITEMS(struct point, &c->r->points);
+	struct point_summary *points = ITEMS(struct point_summary, &c->r->points);
 	size_t kept = 0;
 
-	for (size_t i = 0; i < COUNT(struct point, &c->r->points); i++)
+	for (size_t i = 0; i < COUNT(struct point_summary, &c->r->points); i++)
 		if (keeps[i]) {
 			points[kept++] = points[i];
 		} else {
 			buf_append(&c->deletions.snapshots, &points[i].id, sizeof points[i].id);
 			c->forgotten++;
-			if (c->r->request.operation == REPOSITORY_COLLECT_DRY_RUN && points[i].info.number)
-				buf_append(&c->foreseen, &points[i].info, sizeof points[i].info);
+			if (c->r->request.operation == REPOSITORY_COLLECT_DRY_RUN && points[i].number)
+				buf_append(&c->foreseen, &points[i], sizeof points[i]);
 		}
 	c->r->points.len = kept * sizeof *points;
 	state_set_live(&c->r->state, &c->r->points);
@@ -91,14 +83,18 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 	int damaged = 0;
 
 	marks_free(&c->marks);
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
-		const struct point *p = ITEMS(struct point, &r->points) + i;
+	for (size_t i = 0; i < COUNT(struct point_summary, &r->points); i++) {
+		const struct point_summary *p = ITEMS(struct point_summary, &r->points) + i;
 		int rc = keeps[i] ? marks_add(r, &c->marks, &p->tree, e) : 0;
 
-		if (rc == 0 && keeps[i])
-			rc = shadows_check(r, p, e);
+		if (rc == 0 && keeps[i] && p->has_shadows) {
+			struct point whole;
+
+			points_read(r, p, &whole);
+			rc = shadows_check(r, &whole, e);
+		}
 		if (rc < 0 && (rc != -EBADMSG || !r->request.accept_loss)) {
-			(void)err_wrap(e, rc, NOTHING_DELETED ": point %.12s", p->info.id);
+			(void)err_wrap(e, rc, NOTHING_DELETED ": point %.12s", id_format(&p->id).text);
 			return rc;
 		}
 		keeps[i] &= rc == 0;
@@ -107,16 +103,23 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 	return damaged;
 }
 
-static bool is_needed(const struct repository_request *request, uint64_t number)
+static int compare_with_range(const void *number, const void *unaligned)
 {
 	struct repository_range range;
 
-	for (size_t at = 0; at + sizeof range <= request->needed.n; at += sizeof range) {
-		memcpy(&range, request->needed.p + at, sizeof range);
-		if (number >= range.first && number <= range.last)
-			return true;
-	}
-	return false;
+	memcpy(&range, unaligned, sizeof range);
+	return *(const uint64_t *)number < range.first ? -1 : *(const uint64_t *)number > range.last;
+}
+
+/* Returns whether the request keeps @p whatever the retention: it is on hold, in use, or needed by another point. */
+static bool is_exempt(const struct repository_request *request, const struct point_summary *p)
+{
+	const size_t size = sizeof(struct repository_range);
+
+	return p->number < request->held_before ||
+	       (request->spare[0] && strstr(request->spare, id_format(&p->id).text)) ||
+	       (request->needed.n >= size &&
+		bsearch(&(uint64_t){p->number}, request->needed.p, request->needed.n / size, size, compare_with_range));
 }
 
 /* Makes the request's retention that of all present points. The state commits that together with the deletions. */
@@ -130,11 +133,11 @@ static void shorten(struct repository *r)
 /* Adds the points that an earlier retention holds to @keeps, and counts them in the result (B26). */
 static void hold_earlier(struct repository *r, bool *keeps)
 {
-	size_t n = COUNT(struct point, &r->points);
+	size_t n = COUNT(struct point_summary, &r->points);
 	bool *earlier = xcalloc(n + 1, sizeof *earlier);
 
-	retention_infer(ITEMS(struct point, &r->points), n);
-	retention_add_earlier(ITEMS(struct point, &r->points), n, &r->request.keep, earlier);
+	retention_infer(ITEMS(struct point_summary, &r->points), n);
+	retention_add_earlier(ITEMS(struct point_summary, &r->points), n, &r->request.keep, earlier);
 	for (size_t i = 0; i < n; i++) {
 		r->result.held += earlier[i] && !keeps[i];
 		keeps[i] |= earlier[i];
@@ -147,21 +150,23 @@ static void hold_earlier(struct repository *r, bool *keeps)
 static int choose_points(struct collection *c, struct err *e)
 {
 	struct repository *r = c->r;
-	const struct point *points = ITEMS(struct point, &r->points);
-	bool *keeps = xcalloc(COUNT(struct point, &r->points) + 1, sizeof *keeps);
+	const struct point_summary *points = ITEMS(struct point_summary, &r->points);
+	bool *keeps = xcalloc(COUNT(struct point_summary, &r->points) + 1, sizeof *keeps);
+	struct id requested;
+	bool is_requested = id_parse(r->request.point, &requested);
 	int rc;
 
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		keeps[i] = strcmp(r->request.point, points[i].info.id) != 0;
+	for (size_t i = 0; i < COUNT(struct point_summary, &r->points); i++)
+		keeps[i] = !is_requested || !id_equal(&requested, &points[i].id);
 	forget(c, keeps);
 	if (r->request.shortens && repository_keep_expires(&r->request.keep))
 		shorten(r);
-	retention_select(points, COUNT(struct point, &r->points), &r->request.keep, keeps);
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		keeps[i] |= r->request.accept_loss || points[i].info.number < r->request.held_before ||
-			    strstr(r->request.spare, points[i].info.id) ||
-			    is_needed(&r->request, points[i].info.number);
+	retention_select(points, COUNT(struct point_summary, &r->points), &r->request.keep, keeps);
+	for (size_t i = 0; i < COUNT(struct point_summary, &r->points); i++)
+		keeps[i] = keeps[i] || is_exempt(&r->request, &points[i]);
 	hold_earlier(r, keeps);
+	if (r->request.accept_loss)
+		memset(keeps, true, COUNT(struct point_summary, &r->points));
 	do
 		rc = mark_points(c, keeps, e);
 	while (rc > 0);
@@ -222,7 +227,6 @@ static void classify_pack(struct collection *c, const struct target_file *file, 
 	struct repository *r = c->r;
 	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ? AND counts", "h", &file->id);
 	uint64_t used, all = 0;
-	bool is_sparse;
 
 	if (pack && is_spared(r, pack))
 		return;
@@ -230,15 +234,10 @@ static void classify_pack(struct collection *c, const struct target_file *file, 
 	for (size_t i = 0; i < COUNT(struct blob, blobs); i++)
 		all += ITEMS(struct blob, blobs)[i].length;
 	used = used_bytes(c, blobs);
-	is_sparse = used * 100 < all * USED_PERCENT_MIN;
-	if (used == 0) {
+	if (used == 0)
 		deletions_add_pack(r, &file->id, &c->deletions);
-	} else if ((is_sparse || all < SMALL_PACK_BYTES) && c->budget == 0) {
-		r->result.more |= is_sparse;
-	} else if (is_sparse || all < SMALL_PACK_BYTES) {
-		buf_append(is_sparse ? &c->sparse : &c->small, &pack, sizeof pack);
-		c->budget -= used < c->budget ? used : c->budget;
-	}
+	else
+		repack_add(&c->repack, pack, used, all);
 }
 
 static int remove_files(struct repository *r, const char *directory, const struct buf *ids, struct err *e)
@@ -270,7 +269,7 @@ static int delete_without_space(struct collection *c, const struct deletions *d,
 	if (rc == 0 && d->snapshots.len + d->packs.len == 0 && copies_count() > 0)
 		return err_set(e, -ENOSPC,
 			       "a node with the snapshots has a full disk; delete old snapshots, or add space");
-	c->sparse.len = c->small.len = 0;
+	c->repack.packs.len = 0;
 	r->result.more = d->snapshots.len + d->packs.len > 0;
 	return rc;
 }
@@ -292,37 +291,76 @@ static int delete_unused(struct collection *c, struct err *e)
 	return rc;
 }
 
+/* Returns whether to leave snapshot files to the next run. On rotated disks, that run would adopt them (B31). */
+static bool yields(const struct repository *r)
+{
+	return r->must_yield && !r->location.is_rotated;
+}
+
+/* Deletes all but one batch of the pruned points' snapshot files, or stops for another writer. The first commit prunes
+ * all of these points, so the next run finds the rest as leftovers. A full target is left to delete_unused(). */
+static int delete_most_snapshots(struct collection *c, struct err *e)
+{
+	struct buf *due = &c->deletions.snapshots;
+	const size_t batch_bytes = SNAPSHOT_BATCH * sizeof(struct id);
+	int rc = 0;
+
+	while (rc == 0 && due->len > batch_bytes && c->r->lock.is_held && !yields(c->r)) {
+		struct deletions batch = {};
+
+		buf_append(&batch.snapshots, due->data + due->len - batch_bytes, batch_bytes);
+		rc = deletions_run(c->r, &batch, false, e);
+		due->len -= rc == 0 ? batch_bytes : 0;
+	}
+	c->r->result.more = rc == 0 && yields(c->r) && due->len > batch_bytes;
+	return rc == -ENOSPC ? 0 : rc;
+}
+
+/* Finds the packs that are unused or partly used, and checks the copies of their duplicate blobs. */
+static int classify_packs(struct collection *c, struct err *e)
+{
+	struct repository *r = c->r;
+	struct buf blobs = {};
+
+	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE survivors (pack INTEGER PRIMARY KEY)", "");
+	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++)
+		classify_pack(c, ITEMS(struct target_file, &r->packs) + i, &blobs);
+	buf_free(&blobs);
+	return verify_kept_duplicates(r, e);
+}
+
 /* Prunes the points, deletes the unused packs, and then rewrites the sparse and small packs. */
 static int collect(struct collection *c, struct err *e)
 {
 	struct repository *r = c->r;
-	struct buf blobs = {0};
-	int rc = choose_points(c, e);
+	int rc;
 
 	CHECK(r->lock.is_exclusive); /* B11: a collection has asked for the exclusive lock */
+	r->must_yield = false;       /* a run that only loaded the repository would never end the prune */
+	rc = choose_points(c, e);
 	if (rc < 0)
 		return rc;
 	buf_append(&c->deletions.snapshots, r->forgotten.data, r->forgotten.len);
 	buf_append(&c->deletions.snapshots, r->damaged_snapshots.data, r->damaged_snapshots.len);
 	buf_append(&c->deletions.indexes, r->damaged_indexes.data, r->damaged_indexes.len);
-	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE survivors (pack INTEGER PRIMARY KEY)", "");
-	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++)
-		classify_pack(c, ITEMS(struct target_file, &r->packs) + i, &blobs);
-	buf_free(&blobs);
-	rc = verify_kept_duplicates(r, e);
+	rc = classify_packs(c, e);
 	if (rc == 0)
+		rc = ledger_replace(r, e);
+	if (rc == 0)
+		rc = delete_most_snapshots(c, e);
+	if (rc == 0 && !r->result.more)
 		rc = delete_unused(c, e);
-	r->result.forgotten = rc == 0 ? c->forgotten : 0;
-	if (COUNT(int64_t, &c->small) > SMALL_PACKS_MAX)
-		buf_append(&c->sparse, c->small.data, c->small.len);
-	if (rc < 0 || c->sparse.len == 0)
+	else
+		c->repack.packs.len = 0;
+	if (rc < 0)
 		return rc;
-	rc = deletions_repack(r, &c->sparse, &c->marks, &c->deletions, e);
-	return rc < 0 ? rc : deletions_run(r, &c->deletions, true, e);
+	r->result.forgotten = c->forgotten;
+	ledger_tidy(r);
+	return repack_run(r, &c->repack, &c->marks, e);
 }
 
 /* Fails if the point that the request wants to prune does not exist, or is on hold. */
-static int check_forgettable(const struct repository *r, struct err *e)
+static int check_forgettable(struct repository *r, struct err *e)
 {
 	const struct point *p = points_find(r, r->request.point, e);
 
@@ -338,14 +376,14 @@ static int check_forgettable(const struct repository *r, struct err *e)
 static void remember_points(struct repository *r)
 {
 	cache_set_complete(r->cache, NULL);
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		marks_remember(r, &ITEMS(struct point, &r->points)[i].tree);
+	for (size_t i = 0; i < COUNT(struct point_summary, &r->points); i++)
+		marks_remember(r, &ITEMS(struct point_summary, &r->points)[i].tree);
 	cache_save(r->cache);
 }
 
 int collect_run(struct repository *r, struct err *e)
 {
-	struct collection c = {.r = r, .budget = r->request.repack_bytes ? r->request.repack_bytes : REPACK_BYTES};
+	struct collection c = {.r = r};
 	int rc = repository_load(r, true, e);
 	uint64_t stored_bytes = r->stored_bytes;
 
@@ -362,8 +400,7 @@ int collect_run(struct repository *r, struct err *e)
 	r->result.freed_bytes = stored_bytes > r->stored_bytes ? stored_bytes - r->stored_bytes : 0;
 	marks_free(&c.marks);
 	deletions_free(&c.deletions);
-	buf_free(&c.sparse);
-	buf_free(&c.small);
+	buf_free(&c.repack.packs);
 	return rc;
 }
 
@@ -379,8 +416,12 @@ int collect_dry_run(struct repository *r, struct err *e)
 		rc = check_points(r, e);
 	if (rc == 0)
 		rc = choose_points(&c, e);
-	for (size_t i = 0; rc == 0 && i < COUNT(struct repository_point, &c.foreseen); i++)
-		supervisor_send(&repository_point_type, ITEMS(struct repository_point, &c.foreseen) + i, -1);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct point_summary, &c.foreseen); i++) {
+		struct point p;
+
+		points_read(r, ITEMS(struct point_summary, &c.foreseen) + i, &p);
+		supervisor_send(&repository_point_type, &p.info, -1);
+	}
 	if (rc == 0 && before > state_count(&r->state))
 		r->result.forgotten = (uint32_t)(before - state_count(&r->state));
 	marks_free(&c.marks);
@@ -389,13 +430,14 @@ int collect_dry_run(struct repository *r, struct err *e)
 	return rc;
 }
 
-/* Deletes the snapshot files first, so that no point is listed without its data, and `config` last. A commit after each
- * listing proves that this node still owns the repository, so a former owner cannot delete the files of a later
- * repository at the same path. */
+/* Deletes the ledger and the snapshot files first, so that no point is listed without its data, and `config` last. A
+ * commit after each listing proves that this node still owns the repository, so a former owner cannot delete the files
+ * of a later repository at the same path. */
 int destroy_run(struct repository *r, struct err *e)
 {
-	static const char *const directories[] = {"snapshots",     "index", "data", DELETION_LISTS, LOOKUP_DIRECTORY,
-						  DELTA_DIRECTORY, "tmp",   "keys", "locks"};
+	static const char *const directories[] = {LEDGER_HEADS, "snapshots",    LEDGER_PAGES,     "index",
+						  "data",       DELETION_LISTS, LOOKUP_DIRECTORY, DELTA_DIRECTORY,
+						  "tmp",        "keys",         "locks"};
 	struct buf files = {0};
 	int rc = 0;
 
@@ -404,7 +446,7 @@ int destroy_run(struct repository *r, struct err *e)
 		if (rc == 0)
 			rc = lock_acquire(r, true, e);
 		r->state.is_destroyed = true;
-		r->state.live.len = r->state.snapshot.len = 0;
+		r->state.live.len = r->state.snapshot.len = r->state.gaps = 0;
 	}
 	if (rc == 0)
 		rc = state_commit(r, NULL, e);

@@ -273,6 +273,8 @@ int deletions_resume(struct repository *r, struct err *e)
 
 	if (rc == 0)
 		rc = r->state.deletions[0] == ONE_PACK ? delete_named_pack(r, e) : finish_list(r, e);
+	if (rc == 0 && r->state.gaps) /* the state's ranges may not have hidden the snapshot files on the list */
+		rc = points_load(r, e);
 	if (rc == 0)
 		rc = index_load(r, e);
 	return rc < 0 ? rc : state_commit(r, NULL, e);

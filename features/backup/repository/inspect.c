@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The operations that inspect a target, a repository or a restore point: LIST, SHOW, BROWSE, FIND and PROBE. */
+ * The operations that inspect a target, a repository or a restore point: SHOW, BROWSE, FIND and PROBE. */
 #include "features/backup/repository/bucket.h"
 #include "features/backup/repository/internal.h"
 
@@ -8,16 +8,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
-
-int list_run(struct repository *r, struct err *e)
-{
-	int rc = points_load(r, e);
-
-	for (size_t i = 0; rc == 0 && i < COUNT(struct point, &r->points); i++)
-		if (ITEMS(struct point, &r->points)[i].info.number)
-			supervisor_send(&repository_point_type, &ITEMS(struct point, &r->points)[i].info, -1);
-	return rc;
-}
 
 /* Reads the file @node of a restore point into a memfd, and sends that to the supervisor. */
 static int send_file(struct repository *r, const struct tree_node *node, struct err *e)

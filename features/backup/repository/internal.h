@@ -11,10 +11,13 @@
 #define KEDGE_REPOSITORY_INTERNAL_H
 
 #include "features/backup/repository/cache.h"
+#include "features/backup/repository/ledger_page.h"
 #include "features/backup/repository/supervisor.h"
 #include "features/backup/repository/target.h"
 
-#define DELETION_LISTS "kedge" /* the directory for deletion lists (B12), which Kedge adds to restic's format */
+#define DELETION_LISTS "kedge"  /* the directory for deletion lists (B12), which Kedge adds to restic's format */
+#define LEDGER_HEADS   "ledger" /* the directories of the ledger (B27), which Kedge adds too */
+#define LEDGER_PAGES   "ledger-pages"
 
 /* Cheap scrypt parameters: the password is random, so a costly key derivation would add no security. */
 #define SCRYPT_N 1024
@@ -35,6 +38,27 @@ struct state {
 	/* An admin has replaced the retention of the points below this number by @shortened (B26). */
 	uint64_t shortened_before;
 	struct repository_keep shortened;
+	char ledger[REPOSITORY_ID_BYTES]; /* the name of the ledger's head (B27); empty: there is no ledger */
+	uint64_t gaps; /* how many numbers within the ranges are not live, because ranges were joined to save space */
+};
+
+/* What retention and marking need to know about a snapshot file. It is small, because a prune has all in memory. */
+struct point_summary {
+	struct id id, tree;
+	uint64_t time;
+	struct repository_keep keep;
+	uint32_t number; /* 0 if Kedge did not write the snapshot */
+	int32_t utc_offset;
+	bool has_zone, is_named, has_note, is_extra, keeps_all, has_shadows, has_lost_bytes;
+};
+
+/* This process's view of the repository's ledger (ledger.h). */
+struct ledger {
+	bool is_open, is_committed; /* the head is usable; it is the one that the state names */
+	struct id name;             /* of the head */
+	uint64_t next;              /* the head has no point from this number on */
+	struct buf entries;         /* struct ledger_entry: the head's content */
+	struct buf heads, unused;   /* struct target_file: all known heads; the pages that a prune will delete */
 };
 
 /* This process's lock file in the repository (B11). */
@@ -54,13 +78,18 @@ struct repository {
 	bool is_unprotected; /* see struct repository_ready */
 	bool has_adopted;    /* the target had newer points than the state, so the state took them over */
 	bool trusts_index;   /* the packs were not listed; see index_open() */
+	bool has_all_points; /* otherwise `points` has only those that the operation can ask for */
+	bool must_yield;     /* see struct repository_answer */
 	struct state state;
+	struct ledger ledger;
 	struct target target;
 	struct key key;
 	struct lock lock;
 	struct cache *cache;
 	struct codec codec;
-	struct buf points; /* struct point, sorted by number; snapshots that restic created come first */
+	struct buf points; /* struct point_summary, sorted by number; snapshots that restic created come first */
+	uint64_t unloaded_points;
+	struct buf found_points; /* struct point *: what points_find() has returned */
 	/* Arrays of struct id: leftover snapshot files of pruned points, and unreadable snapshot files and index
 	 * files. */
 	struct buf forgotten, damaged_snapshots, damaged_indexes;
@@ -77,7 +106,7 @@ struct repository {
 /* Decodes the state that the supervisor sent. An empty @encoded gives the initial state. -EINVAL: the state is invalid,
  * or from a newer release. */
 [[nodiscard]] int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e);
-/* Returns whether the point @number is live: committed, and not pruned. */
+/* Returns whether the point @number is live: committed, and not pruned. With `gaps`, it may be pruned. */
 bool state_is_live(const struct state *s, uint64_t number);
 /* Returns the number of live points. */
 uint64_t state_count(const struct state *s);
@@ -85,8 +114,10 @@ uint64_t state_count(const struct state *s);
 void state_add(struct state *s, uint64_t number);
 /* Removes the highest number from the live points, which must not be empty. */
 void state_drop_newest(struct state *s);
-/* Replaces the live points by Kedge's points in @points, an array of struct point sorted by number. */
+/* Replaces the live points by Kedge's points in @points, an array of struct point_summary sorted by number. */
 void state_set_live(struct state *s, const struct buf *points);
+/* Replaces @keep, the retention of the point @number, by the one that an admin has confirmed for it, if any. */
+void state_apply_shortened(const struct state *s, uint64_t number, struct repository_keep *keep);
 /* Has the supervisor store r->state by a compare-and-set, and waits for the answer (B9). @base is the ID of a new point
  * that becomes the base of the next backup, or NULL. -ESTALE: this node is no longer the owner. */
 [[nodiscard]] int state_commit(struct repository *r, const struct id *base, struct err *e);
@@ -129,14 +160,22 @@ void lock_release_cb(void *repository);
 
 /* Decrypts and parses the snapshot file @sealed, and sets the point's IDs. -EBADMSG: the file is damaged. */
 [[nodiscard]] int points_parse(const struct repository *r, const struct buf *sealed, struct point *ret);
-/* Loads the snapshot files into r->points, without those of pruned points. If the target has newer points than the
- * state, the state adopts the target's points. */
+/* Loads all snapshot files into r->points, without those of pruned points. If the target has newer points than the
+ * state, the state adopts the target's points. Call ledger_open() first. */
+[[nodiscard]] int points_load_files(struct repository *r, struct err *e);
+/* Opens the ledger, and loads the points that the operation needs: the newest and the requested ones, or all. */
 [[nodiscard]] int points_load(struct repository *r, struct err *e);
+/* Reads the loaded point @summary in full, as its snapshot file has it. */
+void points_read(struct repository *r, const struct point_summary *summary, struct point *ret);
+/* Returns how many of the state's live points are in r->points. */
+uint64_t points_count_live(const struct repository *r);
+/* Returns the point that was committed last, or NULL. */
+const struct point_summary *points_newest(const struct repository *r);
 /* Gives the points in r->points the retention that an admin has confirmed for them, if there is one. */
 void points_apply_shortened(struct repository *r);
 /* Returns the restore point @id, or the newest point if @id is empty. Returns NULL, with -ENOENT in @e, if there is no
  * such point. */
-const struct point *points_find(const struct repository *r, const char *id, struct err *e);
+const struct point *points_find(struct repository *r, const char *id, struct err *e);
 /* Publishes a committed point (B10): uploads the snapshot file that is in the state, and commits the state without that
  * file. A point that has lost data meanwhile is dropped instead. */
 [[nodiscard]] int points_publish(struct repository *r, struct err *e);
@@ -144,11 +183,11 @@ const struct point *points_find(const struct repository *r, const char *id, stru
 /* ---- retention.c ---- */
 
 /* Sets @ret[i] to whether the policy @keep retains @points[i]. The @n points are sorted by number. */
-void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
+void retention_select(const struct point_summary *points, size_t n, const struct repository_keep *keep, bool *ret);
 /* Gives the points that record no retention that of the next point, if they fit it (B26). */
-void retention_infer(struct point *points, size_t n);
+void retention_infer(struct point_summary *points, size_t n);
 /* Sets @ret[i] if a retention that was longer than @keep retains @points[i] (B26). Clears no element. */
-void retention_add_earlier(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret);
+void retention_add_earlier(const struct point_summary *points, size_t n, const struct repository_keep *keep, bool *ret);
 
 /* ---- index.c ---- */
 
@@ -332,7 +371,7 @@ void inspect_send_disk(const struct disk *d);
 [[nodiscard]] int fetch_map_run(struct repository *r, struct err *e);
 /* Runs FETCH_WANTED: fills the blocks that clients wait for, until the instant restore is complete. */
 [[nodiscard]] int fetch_wanted_run(struct repository *r, struct err *e);
-/* Runs LIST: sends each of Kedge's restore points, oldest first. */
+/* Runs LIST: sends the restore points that the request's query selects. */
 [[nodiscard]] int list_run(struct repository *r, struct err *e);
 /* Runs FIND: returns -ENOENT unless the target's path has a repository's key file. */
 [[nodiscard]] int find_run(struct repository *r, struct err *e);

@@ -9,6 +9,8 @@
 
 #include <errno.h>
 
+constexpr uint64_t SEARCH_COST = 64; /* searching for one blob takes about as long as loading this many index entries */
+
 /* One download: a page of a lookup file, or the header of a pack. */
 struct range {
 	struct task task;
@@ -43,9 +45,14 @@ static bool list_files(struct repository *r)
 bool lookup_open(struct repository *r)
 {
 	uint32_t operation = r->request.operation;
+	bool is_instant =
+		r->request.wants_lookup && (operation == REPOSITORY_SHOW || operation == REPOSITORY_FETCH_MAP ||
+					    operation == REPOSITORY_FETCH_WANTED);
+	/* The index grows with the points. A standby has it in its cache, and reads only the new files. */
+	bool has_long_history = !r->has_all_points && !r->request.previous[0] &&
+				(operation == REPOSITORY_SHOW || operation == REPOSITORY_RESTORE);
 
-	if (!r->request.wants_lookup ||
-	    (operation != REPOSITORY_SHOW && operation != REPOSITORY_FETCH_MAP && operation != REPOSITORY_FETCH_WANTED))
+	if (!is_instant && !has_long_history)
 		return false;
 	/* The table `ranges` records each download. `plain` is the decrypted page; it is empty for a pack header, and
 	 * after a failed read. */
@@ -53,6 +60,15 @@ bool lookup_open(struct repository *r)
 			"");
 	cache_drop_tree_packs(r->cache);
 	return list_files(r);
+}
+
+bool lookup_is_worthwhile(const struct repository *r, uint64_t blobs)
+{
+	uint64_t indexed = 0;
+
+	for (size_t i = 0; i < COUNT(struct target_file, &r->lookups); i++)
+		indexed += (uint64_t)lookup_prefix(&ITEMS(struct target_file, &r->lookups)[i].id) * LOOKUP_BUCKET_BLOBS;
+	return indexed > blobs * SEARCH_COST;
 }
 
 /* Returns true, with the content in @ret, if the range @wanted was already downloaded. Otherwise queues the range in

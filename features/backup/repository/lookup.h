@@ -21,6 +21,7 @@
 #define LOOKUP_PAGE_BYTES   4096U
 #define LOOKUP_SEALED_BYTES (LOOKUP_PAGE_BYTES + SEAL_BYTES)
 #define LOOKUP_PAGE_ENTRIES (LOOKUP_PAGE_BYTES / sizeof(struct lookup_entry))
+#define LOOKUP_BUCKET_BLOBS 384 /* the average per bucket; fewer than one in a billion buckets overflows */
 #define LOOKUP_PAGE_PACKS   (LOOKUP_PAGE_BYTES / sizeof(struct lookup_pack))
 
 /* One blob in a bucket page. */
@@ -56,6 +57,8 @@ bool lookup_open(struct repository *r);
 /* Returns whether lookup files are in use, which ends when the index is loaded. While they are, a blob that is not in
  * the cache may still exist. */
 bool lookup_is_open(const struct repository *r);
+/* Returns whether searching the open lookup files for that many @blobs is faster than loading the index. */
+bool lookup_is_worthwhile(const struct repository *r, uint64_t blobs);
 /* Searches the lookup files for the @n blobs @ids, and adds the packs that it finds to the cache. Does nothing unless
  * lookup_is_open(). */
 [[nodiscard]] int lookup_find(struct repository *r, bool is_tree, const struct id *ids, size_t n, struct err *e);

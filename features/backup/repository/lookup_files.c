@@ -10,7 +10,6 @@
 #include <stdlib.h>
 
 #define FILE_BLOBS   (2U << 20) /* a file ends with the pack that reaches this many blobs, at about 22 MiB */
-#define BUCKET_BLOBS 384        /* the average per bucket; fewer than one in a billion buckets overflows */
 #define GROWTH       4          /* a new file absorbs files of up to this many times its size */
 #define NAME_HASH_AT sizeof(uint32_t)
 
@@ -18,7 +17,7 @@
 
 static uint64_t buckets_for(uint64_t blobs)
 {
-	return (blobs + BUCKET_BLOBS - 1) / BUCKET_BLOBS;
+	return (blobs + LOOKUP_BUCKET_BLOBS - 1) / LOOKUP_BUCKET_BLOBS;
 }
 
 /* Records that @file covers the @n @packs, as far as they are usable and not covered yet. A pack without a header ends

@@ -42,7 +42,8 @@ static int extend(struct protection *p, const char *name, struct err *e)
 
 static int extend_all(struct protection *p, struct err *e)
 {
-	static const char *const directories[] = {"keys", "data", "index", LOOKUP_DIRECTORY, "snapshots"};
+	static const char *const directories[] = {"keys",      "data",       "index",     LOOKUP_DIRECTORY,
+						  "snapshots", LEDGER_PAGES, LEDGER_HEADS};
 	struct buf files = {0};
 	int rc = 0;
 

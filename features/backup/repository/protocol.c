@@ -17,7 +17,8 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
      F(U32, patience_sec), F(BOOL, wants_shadows), F(U64, held_before), F(BOOL, wants_digests), F(BOOL, reads_changes),
      F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader), F(U32, first_slice), F(BOOL, lists_clusters),
-     F(BOOL, wants_lookup), F(BIN, needed), F(BOOL, shortens), F(BOOL, reads_new));
+     F(BOOL, wants_lookup), F(BIN, needed), F(BOOL, shortens), F(BOOL, reads_new), F(U32, many_points),
+     F(U32, query.newest), F(BOOL, query.named), F(STR, query.prefix), F(U32, query.page), F(U64, query.before));
 #undef T
 
 #define T struct repository_location
@@ -53,6 +54,7 @@ TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
 		F(U32, keep.yearly), F(U64, keep_erased_sec), F(BOOL, is_extra), F(BOOL, inherits_keep),               \
 		F(BOOL, keeps_all)
 TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
+/* This encoding is also stored on the target, in the ledger. */
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T
 
@@ -77,7 +79,7 @@ TYPE(repository_commit, REPOSITORY_COMMIT, F(U64, revision), F(BIN, state), F(ST
 #undef T
 
 #define T struct repository_answer
-TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
+TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed), F(BOOL, must_yield));
 #undef T
 
 #define T              struct repository_result
@@ -89,7 +91,8 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
      F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched), F(U64, lost_bytes),
      F(BOOL, has_damage), F(U32, slices), F(U64, space.total_bytes), F(U64, space.free_bytes),
-     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error), F(U32, held), BUCKET_FIELDS);
+     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven), F(STR, lookup_error), F(U32, held), BUCKET_FIELDS,
+     F(U64, omitted), F(U64, latest));
 #undef T
 
 const char *const repository_keep_names[REPOSITORY_KEEP_RULES] = {"last",   "hourly",  "daily",

@@ -45,8 +45,11 @@
 #define REPOSITORY_RESET_REMEDY \
 	"check that the right storage is mounted; to start afresh on it, run `kedge backup-target reset %s`"
 #define REPOSITORY_HANG_TIMEOUT (120 * USEC_PER_SEC)
-#define HEARTBEAT_RING          32 /* heartbeats rotate through this many file names */
-#define HEARTBEAT_BYTES_MAX     (1u << 20)
+/* A repository that has had more points than this gets a ledger (B27), whose pages have this many entries. Its state
+ * then has at most this many ranges. */
+#define REPOSITORY_MANY_POINTS 128
+#define HEARTBEAT_RING         32 /* heartbeats rotate through this many file names */
+#define HEARTBEAT_BYTES_MAX    (1u << 20)
 
 enum repository_operation {
 	/* Operations that only the repository's owner may run (B9). */
@@ -56,7 +59,7 @@ enum repository_operation {
 	REPOSITORY_DESTROY,    /* deletes the repository; a new repository at the same path needs an empty state */
 	/* Read-only operations. Pass the stored state if there is any: the state hides pruned points, and reveals a
 	 * repository that was replaced. */
-	REPOSITORY_LIST,    /* sends each restore point, oldest first */
+	REPOSITORY_LIST,    /* sends the restore points that `query` selects, in the order of their commits */
 	REPOSITORY_SHOW,    /* sends the restore point `point`, its disks, and its files as memfds */
 	REPOSITORY_RESTORE, /* writes the requested disks of `point` to their destinations, and flushes them */
 	REPOSITORY_VERIFY,  /* checks and sends every restore point, and reads `read_percent` of the packs */
@@ -112,6 +115,17 @@ struct repository_range {
 	uint64_t first, last;
 };
 
+/* Selects restore points. Each part adds to the others, and a query without any selects all points. */
+struct repository_query {
+	uint32_t newest;                  /* the last commits, back to and including this many points without a name */
+	bool named;                       /* all points with a name */
+	char prefix[REPOSITORY_ID_BYTES]; /* a point whose ID begins with this */
+	/* This many points without a name, the latest ones whose time is below `before`; 0 there means any time. A page
+	 * has more points if that keeps those of one millisecond together. */
+	uint32_t page;
+	uint64_t before;
+};
+
 /* Packs are divided into this many slices by their names, so that successive verifications read different packs. */
 #define REPOSITORY_SLICES 100
 
@@ -140,7 +154,7 @@ struct repository_request {
 	/* BACKUP: the size limit of the repository, or 0 for none. MIRROR: the bytes that must still be free once a new
 	 * copy is complete. */
 	uint64_t quota_bytes;
-	uint64_t repack_bytes; /* COLLECT: the most bytes that one run rewrites; 0: 1 GiB */
+	uint64_t repack_bytes; /* COLLECT: the bytes that one batch rewrites; 0: what takes a few seconds */
 	uint32_t patience_sec; /* how long to wait for a target that stalls or asks for a retry; 0: 60 s */
 	/* BACKUP: prepare the copies to hold shadows (B18). MIRROR: fail unless every copy can hold shadows. */
 	bool wants_shadows;
@@ -157,9 +171,11 @@ struct repository_request {
 	bool lists_clusters;  /* BROWSE: skip directories whose names are not cluster IDs, without opening them */
 	bool wants_lookup;    /* use lookup files (B24): write and verify them, or read them instead of the index */
 	struct message_bin
-		needed; /* COLLECT: an array of struct repository_range, whose points `keep` does not expire */
-	bool shortens;  /* COLLECT: `keep` replaces the retention of all present points, for good (B26) */
-	bool reads_new; /* MIRROR: the check of `read_percent` skips the copies that are not new (B25) */
+		needed;       /* COLLECT: an array of struct repository_range, whose points `keep` does not expire */
+	bool shortens;        /* COLLECT: `keep` replaces the retention of all present points, for good (B26) */
+	bool reads_new;       /* MIRROR: the check of `read_percent` skips the copies that are not new (B25) */
+	uint32_t many_points; /* REPOSITORY_MANY_POINTS, or 0 below FEATURE_MANY_POINTS; only tests use other values */
+	struct repository_query query; /* LIST */
 };
 
 enum repository_target {
@@ -379,6 +395,7 @@ struct repository_commit {
 
 struct repository_answer {
 	bool committed;
+	bool must_yield; /* COLLECT: another writer is waiting, so stop after this batch, and report `more` */
 };
 
 enum repository_outcome {
@@ -429,7 +446,7 @@ struct repository_result {
 	uint64_t done, sent, received;   /* the final progress counters, in bytes */
 	uint64_t freed_bytes;
 	uint32_t forgotten;
-	bool more;           /* COLLECT: the run stopped at `repack_bytes`, and another run can free more space */
+	bool more;           /* COLLECT: the run stopped early, and another run can free more space */
 	bool is_untouched;   /* RESTORE failed before its first write; false does not prove that it wrote */
 	uint64_t lost_bytes; /* BACKUP: unreadable bytes that the new point has as zeroes (B20) */
 	bool has_damage;     /* a copy is damaged, even if the operation succeeded by using another copy */
@@ -437,6 +454,8 @@ struct repository_result {
 	struct repository_space space; /* set by PROBE */
 	char lookup_error[200];        /* why the lookup files were not updated, although the operation succeeded */
 	uint32_t held;                 /* COLLECT: the points that stay only because of an earlier retention (B26) */
+	uint64_t omitted;              /* LIST: the points that are too old for the query's page */
+	uint64_t latest;               /* LIST: the latest time of any point, selected or not */
 };
 
 enum repository_message {

@@ -20,6 +20,8 @@
 #define GAP_SHARE    12          /* to save requests, up to 1/12 of a job's range may be chunks that are not needed */
 #define WRITE_BYTES  (1u << 20)
 
+constexpr int64_t UNLOCATED = -1; /* in place of the row of a scheduled chunk's blob */
+
 /* The state for finding out which chunks the destination of one disk already holds. */
 struct comparison {
 	enum repository_holds holds;
@@ -56,7 +58,9 @@ int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const str
 {
 	struct blob b = {0};
 
-	if (!is_zero && !cache_find(s->r->cache, false, id, &b))
+	if (!is_zero && s->locates_later)
+		b.row = UNLOCATED;
+	else if (!is_zero && !cache_find(s->r->cache, false, id, &b))
 		return err_missing_blob(id, e);
 	(void)CACHE_RUN(s->r->cache, "INSERT INTO work VALUES (?, ?, ?, ?)", "hiii", id, b.row, (int64_t)disk,
 			(int64_t)chunk);
@@ -322,22 +326,50 @@ static int fetch_once(struct restore *s, struct err *e)
 	return rc;
 }
 
-/* Reloads the index, and updates the location of each scheduled chunk. */
-static int locate_again(struct restore *s, struct err *e)
+/* Updates the location of each scheduled chunk from the cache. -EBADMSG: a blob is not there. */
+static int locate(struct restore *s, struct err *e)
 {
 	struct cache *cache = s->r->cache;
-	int rc = index_load(s->r, e);
 	struct sqlite3_stmt *rows = cache_query(cache, "SELECT hash, rowid FROM work WHERE blob", "");
+	int rc = 0;
 
-	while (rc == 0 && cache_next(cache, rows)) {
+	while (cache_next(cache, rows)) {
 		struct id id = cache_id(rows, 0);
 		struct blob b;
 
-		if (!cache_find(cache, false, &id, &b))
-			return err_missing_blob(&id, e);
-		(void)CACHE_RUN(cache, "UPDATE work SET blob = ? WHERE rowid = ?", "ii", b.row, cache_number(rows, 1));
+		if (rc == 0 && cache_find(cache, false, &id, &b))
+			(void)CACHE_RUN(cache, "UPDATE work SET blob = ? WHERE rowid = ?", "ii", b.row,
+					cache_number(rows, 1));
+		else if (rc == 0)
+			rc = err_missing_blob(&id, e);
 	}
 	return rc;
+}
+
+/* Reloads the index, and updates the location of each scheduled chunk. */
+static int locate_again(struct restore *s, struct err *e)
+{
+	int rc = index_load(s->r, e);
+
+	return rc < 0 ? rc : locate(s, e);
+}
+
+/* Locates the scheduled chunks through the lookup files, many at a time, or through the index if one is not found. */
+static int look_up_all(struct restore *s, struct err *e)
+{
+	struct sqlite3_stmt *rows = cache_query(s->r->cache, "SELECT hash FROM work WHERE blob", "");
+	struct id ids[DISK_FANOUT];
+	int rc = 0;
+
+	for (size_t n = DISK_FANOUT; n == DISK_FANOUT;) {
+		for (n = 0; n < DISK_FANOUT && cache_next(s->r->cache, rows); n++)
+			ids[n] = cache_id(rows, 0);
+		if (rc == 0)
+			rc = lookup_find(s->r, false, ids, n, e);
+	}
+	if (rc == 0)
+		rc = locate(s, e);
+	return lookup_may_be_cause(s->r, rc) ? locate_again(s, e) : rc;
 }
 
 /* Retries with a reloaded index if a pack has disappeared: a prune that began before this restore may move blobs. */
@@ -346,7 +378,8 @@ int restore_fetch_all(struct restore *s, struct err *e)
 	uint64_t done = progress.done;
 	int rc = fetch_once(s, e);
 
-	for (int attempt = 1; rc == -EREMCHG && !lookup_is_open(s->r) && attempt < ATTEMPTS; attempt++) {
+	for (int attempt = 1; rc == -EREMCHG && (s->locates_later || !lookup_is_open(s->r)) && attempt < ATTEMPTS;
+	     attempt++) {
 		progress.done = done;
 		rc = locate_again(s, e);
 		if (rc == 0)
@@ -405,12 +438,20 @@ static int open_disk(struct restore *s, size_t i, struct err *e)
 static int restore_disks(struct restore *s, struct err *e)
 {
 	bool checks_first = false;
+	uint64_t chunks = 0;
 	int rc = 0;
 
-	for (size_t i = 0; i < s->inputs.n_disks; i++)
+	for (size_t i = 0; i < s->inputs.n_disks; i++) {
 		checks_first |= holds_content(s->inputs.disks[i].holds);
+		chunks += s->disks[i]->data_bytes / s->disks[i]->chunk_bytes;
+	}
+	if (lookup_is_open(s->r) && !lookup_is_worthwhile(s->r, chunks))
+		rc = index_load(s->r, e);
+	s->locates_later = lookup_is_open(s->r);
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
 		rc = plan_disk(s, i, e);
+	if (rc == 0 && s->locates_later)
+		rc = look_up_all(s, e);
 	if (rc == 0 && checks_first) {
 		progress.total += progress.total;
 		/* No spool for the built-in target: it would use space that volumes may need. */

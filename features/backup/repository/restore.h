@@ -36,8 +36,9 @@ struct restore {
 	struct manifest point, previous;
 	const struct disk *disks[REPOSITORY_DISKS_MAX];
 	struct device devices[REPOSITORY_DISKS_MAX];
-	bool writes;       /* false during the first pass, which only checks the data */
-	bool skips_damage; /* report damaged chunks to the destination instead of failing (proto/fetch.h) */
+	bool writes;        /* false during the first pass, which only checks the data */
+	bool skips_damage;  /* report damaged chunks to the destination instead of failing (proto/fetch.h) */
+	bool locates_later; /* the chunks are found through lookup files, after all of them are scheduled */
 	struct spool spool;
 	struct job jobs[JOBS];
 };

@@ -26,7 +26,8 @@ bool rotation_is_possible(const struct repository *r)
 {
 	uint32_t type = r->location.target;
 
-	return !r->location.is_rotated && COUNT(struct point, &r->points) < state_count(&r->state) &&
+	return !r->location.is_rotated &&
+	       COUNT(struct point_summary, &r->points) + r->unloaded_points < state_count(&r->state) &&
 	       (type == REPOSITORY_DIRECTORY || type == REPOSITORY_NFS || type == REPOSITORY_SMB);
 }
 

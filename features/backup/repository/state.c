@@ -5,6 +5,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define SNAPSHOT_FILE_BYTES_MAX 3072
@@ -22,6 +23,8 @@ struct stored {
 	bool is_destroyed;
 	uint64_t shortened_before;
 	struct repository_keep shortened;
+	char ledger[REPOSITORY_ID_BYTES];
+	uint64_t gaps;
 };
 
 #define F(kind, field) MESSAGE_FIELD(struct stored, kind, field)
@@ -40,7 +43,9 @@ static const struct message_field fields[] = {F(STR, repository),
 					      F(U32, shortened.daily),
 					      F(U32, shortened.weekly),
 					      F(U32, shortened.monthly),
-					      F(U32, shortened.yearly)};
+					      F(U32, shortened.yearly),
+					      F(STR, ledger),
+					      F(U64, gaps)};
 static const struct message_type stored_type = {1, "state", sizeof(struct stored), ARRAY_LEN(fields), fields};
 
 int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e)
@@ -55,7 +60,9 @@ int state_decode(const struct message_bin *encoded, struct state *ret, struct er
 			      .adopted = s.adopted,
 			      .is_destroyed = s.is_destroyed,
 			      .shortened_before = s.shortened_before,
-			      .shortened = s.shortened};
+			      .shortened = s.shortened,
+			      .gaps = s.gaps};
+	memcpy(ret->ledger, s.ledger, sizeof s.ledger);
 	memcpy(ret->repository, s.repository, sizeof s.repository);
 	memcpy(ret->deletions, s.deletions, sizeof s.deletions);
 	buf_append(&ret->live, s.live.p, s.live.n);
@@ -75,24 +82,30 @@ static void encode(const struct state *state, struct buf *ret)
 			   .snapshot = {state->snapshot.data, state->snapshot.len},
 			   .is_destroyed = state->is_destroyed,
 			   .shortened_before = state->shortened_before,
-			   .shortened = state->shortened};
+			   .shortened = state->shortened,
+			   .gaps = state->gaps};
 	struct message_type type = stored_type;
 
-	if (!s.shortened_before) /* below FEATURE_POINT_RETENTION, a node refuses a state with these fields */
-		type.n_fields -= 1 + REPOSITORY_KEEP_RULES;
+	/* A node of an earlier release refuses a state with more fields than it has, so unused ones are left out. */
+	if (!s.gaps && !state->ledger[0])
+		type.n_fields -= 2 + (s.shortened_before ? 0 : 1 + REPOSITORY_KEEP_RULES);
+	memcpy(s.ledger, state->ledger, sizeof s.ledger);
 	memcpy(s.repository, state->repository, sizeof s.repository);
 	memcpy(s.deletions, state->deletions, sizeof s.deletions);
 	message_encode(&type, &s, ret);
 }
 
+static int compare_with_range(const void *number, const void *range)
+{
+	const struct range *r = range;
+
+	return *(const uint64_t *)number < le32toh(r->first) ? -1 : *(const uint64_t *)number > le32toh(r->last);
+}
+
 bool state_is_live(const struct state *s, uint64_t number)
 {
-	const struct range *ranges = ITEMS(struct range, &s->live);
-
-	for (size_t i = 0; i < COUNT(struct range, &s->live); i++)
-		if (le32toh(ranges[i].first) <= number && number <= le32toh(ranges[i].last))
-			return true;
-	return false;
+	return s->live.len > 0 &&
+	       bsearch(&number, s->live.data, COUNT(struct range, &s->live), sizeof(struct range), compare_with_range);
 }
 
 uint64_t state_count(const struct state *s)
@@ -102,7 +115,7 @@ uint64_t state_count(const struct state *s)
 
 	for (size_t i = 0; i < COUNT(struct range, &s->live); i++)
 		n += le32toh(ranges[i].last) - le32toh(ranges[i].first) + 1;
-	return n;
+	return n - s->gaps;
 }
 
 void state_add(struct state *s, uint64_t number)
@@ -131,30 +144,53 @@ void state_drop_newest(struct state *s)
 
 void state_set_live(struct state *s, const struct buf *points)
 {
-	s->live.len = 0;
-	for (size_t i = 0; i < COUNT(struct point, points); i++)
-		if (ITEMS(struct point, points)[i].info.number)
-			state_add(s, ITEMS(struct point, points)[i].info.number);
+	s->live.len = s->gaps = 0;
+	for (size_t i = 0; i < COUNT(struct point_summary, points); i++)
+		if (ITEMS(struct point_summary, points)[i].number)
+			state_add(s, ITEMS(struct point_summary, points)[i].number);
+}
+
+void state_apply_shortened(const struct state *s, uint64_t number, struct repository_keep *keep)
+{
+	if (number < s->shortened_before)
+		*keep = s->shortened;
+}
+
+/* Joins the oldest ranges until only @limit are left (B27). A late snapshot file is most likely a recent one. */
+static void join_ranges(struct state *s, size_t limit)
+{
+	struct range *ranges = ITEMS(struct range, &s->live);
+	const size_t n = COUNT(struct range, &s->live);
+	const uint64_t count = state_count(s);
+
+	if (limit < 2 || n <= limit)
+		return;
+	ranges[0].last = ranges[n - limit].last;
+	memmove(ranges + 1, ranges + n - limit + 1, (limit - 1) * sizeof *ranges);
+	s->live.len = limit * sizeof *ranges;
+	s->gaps += state_count(s) - count;
+	CHECK(state_count(s) == count);
 }
 
 /* Fills in the revision and the statistics of a commit. A point with lost sectors is never reported as the newest
  * (B20). */
 static void describe(const struct repository *r, struct repository_commit *ret)
 {
-	const struct point *newest = NULL;
+	const struct point_summary *newest = NULL;
 
 	ret->revision = r->request.revision;
 	ret->stored_bytes = r->stored_bytes + shadows_bytes(r);
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
-		const struct point *p = &ITEMS(struct point, &r->points)[i];
+	ret->points = (uint32_t)r->unloaded_points;
+	for (size_t i = 0; i < COUNT(struct point_summary, &r->points); i++) {
+		const struct point_summary *p = &ITEMS(struct point_summary, &r->points)[i];
 
-		ret->points += p->info.number != 0;
-		if (p->info.number && !p->info.lost_bytes)
+		ret->points += p->number != 0;
+		if (p->number && !p->has_lost_bytes)
 			newest = p;
 	}
 	if (newest) {
-		memcpy(ret->newest, newest->info.id, sizeof ret->newest);
-		ret->newest_time = newest->info.time;
+		memcpy(ret->newest, id_format(&newest->id).text, sizeof ret->newest);
+		ret->newest_time = newest->time;
 	}
 }
 
@@ -174,18 +210,22 @@ int state_commit(struct repository *r, const struct id *base, struct err *e)
 		commit.number = r->state.next - 1;
 		commit.changes = (struct message_bin){(const uint8_t *)r->changes, r->n_changes * sizeof *r->changes};
 	}
+	join_ranges(&r->state, r->request.many_points);
 	encode(&r->state, &encoded);
 	commit.state = (struct message_bin){encoded.data, encoded.len};
 	/* A prune must leave space in the state for the snapshot file of the next backup. */
 	if (encoded.len > REPOSITORY_STATE_BYTES_MAX - (is_forgetting ? SNAPSHOT_FILE_BYTES_MAX : 0)) {
 		buf_free(&encoded);
-		return err_set(e, -EINVAL, "the retention keeps more than about 1000 separate points: shorten it");
+		return err_set(
+			e, -EINVAL,
+			"the retention keeps more than about 1000 separate points: finish the upgrade of the cluster");
 	}
 	supervisor_send(&repository_commit_type, &commit, -1);
 	(void)supervisor_receive(&encoded, &fd);
 	if (message_decode(&repository_answer_type, encoded.data, encoded.len, &answer, NULL) < 0 || !answer.committed)
 		rc = err_set(e, -ESTALE, "this node no longer owns the repository; the next run continues");
 	r->request.revision += rc == 0;
+	r->must_yield |= answer.must_yield;
 	buf_free(&encoded);
 	return rc;
 }

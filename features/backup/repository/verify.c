@@ -4,6 +4,7 @@
  * It empties the cache, so that the index is read again, and checks all packs of trees and a sample of the data packs.
  * If that finds damage, it reads all packs. Then it checks that every restore point has its blobs. An owner also
  * removes the damaged blobs from the repository (B13). */
+#include "features/backup/repository/ledger.h"
 #include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
 #include "features/backup/repository/transfer.h"
@@ -149,11 +150,13 @@ static int64_t check_points(struct repository *r, struct shadow_checker *checker
 	struct marks marks = {0};
 	int rc = 0;
 
-	for (size_t i = 0; (rc == 0 || rc == -EBADMSG) && i < COUNT(struct point, &r->points); i++) {
-		struct point *p = ITEMS(struct point, &r->points) + i;
+	for (size_t i = 0; (rc == 0 || rc == -EBADMSG) && i < COUNT(struct point_summary, &r->points); i++) {
+		const struct point_summary *summary = ITEMS(struct point_summary, &r->points) + i;
+		struct point point, *p = &point;
 
-		if (!p->info.number)
+		if (!summary->number)
 			continue;
+		points_read(r, summary, p);
 		rc = marks_check(r, &marks, &p->tree, e);
 		if (rc == 0)
 			rc = checker ? shadows_verify(checker, p, e) : shadows_check(r, p, e);
@@ -226,6 +229,7 @@ int verify_run(struct repository *r, struct err *e)
 	if (rc < 0)
 		return rc;
 	lookup_verify(r);
+	ledger_verify(r);
 	sample_packs(r, &sample, &others);
 	rc = check_packs(r, &sample, e);
 	if (rc == 0 && CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE is_damaged LIMIT 1", ""))

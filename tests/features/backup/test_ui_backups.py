@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import random
+import sys
 
 from selenium.webdriver.common.keys import Keys
 
@@ -15,6 +16,9 @@ import harness
 import test_ui
 import web
 from test_ui import MARKUP, PASSWORD
+
+sys.path.insert(0, harness.ROOT + "/tests/repository")
+import generated_point  # noqa: E402
 
 MIB = 1 << 20
 POINTS, PLAN = "[data-points] tbody", "[data-plan=shop]"
@@ -134,6 +138,24 @@ class Backups(test_ui.UiCase):
         self.confirm("Start afresh")
         c.wait_for(lambda: [row["target"] for row in c.kedge(1, "backup", "ls")["backups"] if row["vm"] == "ledger"]
                    == ["fresh"], 60, "the missing backups are forgotten")
+
+    def test_older_points_are_on_further_pages(self):
+        b, c = self.b, self.c
+        path = self.add_target("aged")
+        self.define("diary")
+        c.command(1, "snapshot", "create", "diary", "first", "--target", "aged")
+        generated_point.add_history("%s/%s" % (path, self.points("diary")[0]["repository"]),
+                                    c.kedge(1, "backup", "key", "export", "aged")["key"], 2, 2004)
+        c.command(1, "backup", "run", "diary", "--target", "aged")
+        page = c.kedge(1, "backup", "ls", "diary")
+        oldest = c.kedge(1, "backup", "ls", "diary", "--before", page["next"])["points"][0]
+        self.visit(c, "vms/diary/backups")
+        b.shows("5 older points not shown", "[data-pager]")
+        b.click("Older points")
+        b.shows(oldest["id"][:12], POINTS)
+        b.shows("first", POINTS)
+        b.click("Newer points")
+        b.shows(page["points"][-1]["id"][:12], POINTS)
 
     def test_a_site_is_rebuilt(self):
         b, other = self.b, self.other

@@ -84,17 +84,19 @@ static int compare_shadows(const void *a, const void *b)
  * (B10). */
 int shadows_of_points(struct repository *r, struct buf *ret, struct err *e)
 {
-	size_t n = COUNT(struct point, &r->points);
-	struct point committed = {0};
+	size_t n = COUNT(struct point_summary, &r->points);
+	struct point committed = {0}, loaded;
 	int rc = 0;
 
 	ret->len = 0;
 	if (r->state.snapshot.len > 0 && points_parse(r, &r->state.snapshot, &committed) < 0)
 		return err_set(e, -EINVAL, "the repository's state has an invalid point");
 	for (size_t i = 0; rc == 0 && i <= n; i++) {
-		const struct point *p = i < n ? ITEMS(struct point, &r->points) + i : &committed;
+		const struct point *p = i < n ? &loaded : &committed;
 		struct manifest manifest;
 
+		if (i < n)
+			points_read(r, ITEMS(struct point_summary, &r->points) + i, &loaded);
 		if (!p->info.has_shadows)
 			continue;
 		rc = shadows_read_point(r, p, &manifest, e);
@@ -152,8 +154,8 @@ uint64_t shadows_bytes(const struct repository *r)
 	uint64_t bytes = 0;
 	struct err ignored;
 
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		has_any |= ITEMS(struct point, &r->points)[i].info.has_shadows;
+	for (size_t i = 0; i < COUNT(struct point_summary, &r->points); i++)
+		has_any |= ITEMS(struct point_summary, &r->points)[i].has_shadows;
 	if (has_any && copies_count() > 0 && copy_call(copies_at(0), &call, NULL, &answer, &ignored) == 0 &&
 	    answer.len == sizeof bytes)
 		memcpy(&bytes, answer.data, sizeof bytes);

@@ -25,7 +25,7 @@ export function targets(): Resource[] | undefined {
 }
 
 /** Is repeated when the cluster's records or the targets change, and after a change by this page, but not after other events. */
-export function listing(parameters: { name?: string; target?: string; cluster?: string }): Query<PointList> {
+export function listing(parameters: { name?: string; target?: string; cluster?: string; before?: string }): Query<PointList> {
   const { data, error } = backups();
   if (!data) return { error };
   const own = parameters.name ? data.filter(row => row.vm === parameters.name).map(row => [row.points, row.newest])
@@ -34,6 +34,22 @@ export function listing(parameters: { name?: string; target?: string; cluster?: 
   const version = JSON.stringify([own, down, state.changedAt, targets()?.map(target => target.revision)]);
   return query(`backup.points ${JSON.stringify(parameters)}`, LISTING_MAX_AGE_MS,
     () => rpc('backup.points', parameters), version);
+}
+
+/** For each listing that shows older points, the `before` of the pages up to the present one. */
+const pagesBack = new Map<string, string[]>();
+
+/** A page of a listing, and the functions that turn to its neighbours. */
+export interface Pages { first: Query<PointList>; shown: Query<PointList>; newer?: () => void; older?: () => void }
+
+export function pagedListing(parameters: { name: string; cluster?: string }): Pages {
+  const key = JSON.stringify(parameters), back = pagesBack.get(key) ?? [], before = back[back.length - 1];
+  const first = listing(parameters), shown = before ? listing({ ...parameters, before }) : first, next = shown.data?.next;
+  return {
+    first, shown,
+    ...before && { newer: () => pagesBack.set(key, back.slice(0, -1)) },
+    ...next && { older: () => pagesBack.set(key, [...back, next]) },
+  };
 }
 
 /** The object of a restore is the copy; its summary begins with the original. */

@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tables that the pages about backups share.
-import { forSite } from '../api';
 import { Child, h } from '../dom';
 import { bytes, capitalize, count, duration, moment, withLocalTimes } from '../format';
 import { byUrgency, stateBadge } from '../health';
 import { isActive, jobTable } from '../jobs';
-import { Query } from '../query';
 import { pageOf } from '../route';
 import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
 import { Backup, Job, Point, PointList, Repository } from '../types';
 import { ago, badge, button, card, changeButton, link, loaded, note, soft, time } from '../widgets';
-import { BUILTIN, isOwn, isSnapshot, pageOfRepository, stateOf, subjectOf, vmOf } from './data';
+import { BUILTIN, isOwn, isSnapshot, pageOfRepository, Pages, stateOf, subjectOf, vmOf } from './data';
 import { browse } from './files';
 import { destroy, diskNames, drill, forget, IN_CLUSTER, prune, release, restore, restoreVolume, rollBack, shorten, verify } from './operations';
 
@@ -109,27 +107,37 @@ function origin(point: Point): Child {
     h('small.detail', { title: point.repository }, isOwn(point) ? '' : `cluster ${point.cluster.slice(0, 8)}, `, `VM ${uuid.slice(0, 8)}`)];
 }
 
-function pointTable({ points, omitted }: PointList, ofSnapshots: boolean): Child {
+function pointTable({ points }: PointList, ofSnapshots: boolean): Child {
   const rows = points.filter(point => isSnapshot(point) === ofSnapshots).reverse(), noun = ofSnapshots ? 'snapshot' : 'backup';
-  return [
-    table({
-      id: `${noun}s of one`, rows, hasFilter: rows.length > 10, key: point => `${point.target} ${point.repository} ${point.id}`, empty: `No ${noun}s.`,
-      columns: [
-        { title: capitalize(noun), cell: pointCell, value: point => `${point.time} ${moment(point.time)} ${point.snapshot ?? ''}`, class: 'text' },
-        { title: 'ID', cell: point => h('code', { title: point.id }, point.id.slice(0, 12)), value: point => point.id, class: 'wide' },
-        {
-          title: 'Consistency', class: 'wide',
-          cell: point => point.lost_bytes ? badge('warn', `incomplete: ${bytes(point.lost_bytes)} were unreadable`)
-            : point.frozen ? 'frozen' : point.freeze_failed ? badge('warn', 'crash-consistent: freeze failed') : 'crash-consistent',
-        },
-        { title: 'Size', cell: point => bytes(point.bytes), value: point => point.bytes, class: 'number wide' },
-        { title: 'Added', cell: point => bytes(point.added_bytes), value: point => point.added_bytes, class: 'number wide' },
-        { title: 'Location', cell: origin, value: point => point.target },
-        { title: '', cell: pointActions, class: 'number long' },
-      ],
-    }),
-    omitted > 0 && !ofSnapshots && h('p.more', {}, soft(`${count(omitted, 'older backup')} not shown. Select them by time with `), h('code', {}, forSite('kedge restore VM@TIME'))),
-  ];
+  return table({
+    id: `${noun}s of one`, rows, hasFilter: rows.length > 10, key: point => `${point.target} ${point.repository} ${point.id}`, empty: `No ${noun}s.`,
+    columns: [
+      { title: capitalize(noun), cell: pointCell, value: point => `${point.time} ${moment(point.time)} ${point.snapshot ?? ''}`, class: 'text' },
+      { title: 'ID', cell: point => h('code', { title: point.id }, point.id.slice(0, 12)), value: point => point.id, class: 'wide' },
+      {
+        title: 'Consistency', class: 'wide',
+        cell: point => point.lost_bytes ? badge('warn', `incomplete: ${bytes(point.lost_bytes)} were unreadable`)
+          : point.frozen ? 'frozen' : point.freeze_failed ? badge('warn', 'crash-consistent: freeze failed') : 'crash-consistent',
+      },
+      { title: 'Size', cell: point => bytes(point.bytes), value: point => point.bytes, class: 'number wide' },
+      { title: 'Added', cell: point => bytes(point.added_bytes), value: point => point.added_bytes, class: 'number wide' },
+      { title: 'Location', cell: origin, value: point => point.target },
+      { title: '', cell: pointActions, class: 'number long' },
+    ],
+  });
+}
+
+function pager({ shown, newer, older }: Pages): Child {
+  const omitted = shown.data?.omitted ?? 0;
+  return (!!newer || omitted > 0) && h('p.more', { 'data-pager': true },
+    newer && button('Newer points', newer), ' ', older && button('Older points', older), ' ',
+    omitted > 0 && soft(`${count(omitted, 'older point')} not shown.`));
+}
+
+/** Only the first page has the snapshots with a name. */
+function withNamed(page: PointList, { first, newer }: Pages): PointList {
+  const named = newer ? first.data?.points.filter(point => point.snapshot) ?? [] : [];
+  return { ...page, points: [...page.points, ...named].sort((a, b) => a.time.localeCompare(b.time)) };
 }
 
 export function refreshButton(): Child {
@@ -139,11 +147,12 @@ export function refreshButton(): Child {
 /** What a page adds to the cards. */
 export interface Additions { snapshotActions?: Child; backupActions?: Child; backupNote?: Child }
 
-export function pointCards(result: Query<PointList>, { snapshotActions, backupActions, backupNote }: Additions = {}): Child {
+export function pointCards(pages: Pages, { snapshotActions, backupActions, backupNote }: Additions = {}): Child {
+  const result = pages.shown;
   return h('div.points', { 'data-points': true },
     result.data?.warnings.map(text => note('warn', capitalize(text))),
-    card('Snapshots', h('div.actions', {}, snapshotActions), loaded(result, listing => pointTable(listing, true))),
-    card('Backups', h('div.actions', {}, refreshButton(), backupActions), backupNote, loaded(result, listing => pointTable(listing, false))));
+    card('Snapshots', h('div.actions', {}, snapshotActions), loaded(result, listing => pointTable(withNamed(listing, pages), true))),
+    card('Backups', h('div.actions', {}, refreshButton(), backupActions), backupNote, loaded(result, listing => pointTable(listing, false)), pager(pages)));
 }
 
 /** Shows the active jobs, the failures that no later job has superseded, and the `recent` latest ones. */

@@ -9,7 +9,7 @@ import { taskButton } from '../tasks';
 import { Status, Vm } from '../types';
 import { disksOf } from '../vm/operations';
 import { ago, card, changeButton, empty, loaded, note } from '../widgets';
-import { backupJobs, backups, BUILTIN, listing, targets } from './data';
+import { backupJobs, backups, BUILTIN, pagedListing, targets } from './data';
 import { backUp, createSnapshot, diskNames } from './operations';
 import { backupTable, jobsCard, pointCards } from './tables';
 
@@ -48,7 +48,7 @@ export function backupsTab(vm: Vm, status: Status): Child {
     !hasDisks && note('busy', 'The VM has no disks to back up.'),
     status.volumes.some(volume => volume.vm === name && volume.attachment) &&
       note('warn', 'Snapshots and backups of the VM leave out its attached volumes. A backup policy that includes volumes covers them.'),
-    pointCards(listing({ name }), {
+    pointCards(pagedListing({ name }), {
       snapshotActions: canSave && changeButton('Create snapshot', () => createSnapshot(name), { class: 'small primary' }),
       backupActions: canSave && [
         backups().data?.some(row => row.vm === name && row.points > 0) && taskButton('restore-file', small, { vm: name }),

@@ -2,7 +2,7 @@
 // The state of all backups, their targets and policies, and the repositories that the targets hold.
 import { createButton } from '../actions';
 import { messageOf } from '../api';
-import { backupJobs, backups, BUILTIN, isOwn, listing, pageOfRepository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
+import { backupJobs, backups, BUILTIN, isOwn, listing, pagedListing, pageOfRepository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
 import { downloadKey, testTarget } from '../backup/operations';
 import { pauseButton, resumeButton } from '../backup/pause';
 import { rebuild } from '../backup/rebuild';
@@ -228,7 +228,7 @@ export function repositoryPage(cluster: string, name: string): Page {
     view: status => {
       const rows = (backups().data ?? []).filter(row => row.vm === name && cluster === status.id);
       // Naming a cluster searches the targets, which misses the built-in snapshots.
-      const points = listing(rows.some(row => row.points > 0) ? { name } : { name, cluster });
+      const points = pagedListing(rows.some(row => row.points > 0) ? { name } : { name, cluster });
       return [
         heading({
           title: `Backups of ${name}`, parent: ['Repositories', href('repositories')],
