@@ -88,6 +88,16 @@ static void note_controllers(struct appliance *a, const struct machine *m)
 	}
 }
 
+/* The CLI counts NICs from 0 and the web UI from 1, and both show these notes. */
+static const char *ordinal(const struct machine *m, const struct machine_nic *nic)
+{
+	static const char *const words[] = {"first", "second", "third",   "fourth",
+					    "fifth", "sixth",  "seventh", "eighth"};
+	const size_t i = (size_t)(nic - m->nics);
+
+	return i < ARRAY_LEN(words) ? words[i] : "next";
+}
+
 static void choose_model(struct appliance *a, const struct machine *m, struct machine_nic *nic)
 {
 	static const char *const models[] = {"virtio", "e1000e", "e1000", "rtl8139", "vmxnet3"};
@@ -97,8 +107,8 @@ static void choose_model(struct appliance *a, const struct machine *m, struct ma
 		if (strcasecmp(nic->model, models[i]) == 0)
 			model = models[i];
 	if (nic->model[0] && strcasecmp(nic->model, model) != 0)
-		appliance_note_change(a, "%s: NIC %zu, a %s, becomes a %s; the guest needs that driver", m->name,
-				      (size_t)(nic - m->nics), nic->model, model);
+		appliance_note_change(a, "%s: the %s NIC, a %s, becomes a %s; the guest needs that driver", m->name,
+				      ordinal(m, nic), nic->model, model);
 	text_fit(nic->model, sizeof nic->model, model);
 }
 
@@ -115,9 +125,9 @@ static void choose_slot(struct appliance *a, struct machine *m, struct machine_n
 	}
 	if (!m->is_windows && !nic->pci_slot && !nic->bus)
 		appliance_note_change(a,
-				      "%s: NIC %zu may get another interface name, and lose a static configuration; "
+				      "%s: the %s NIC may get another interface name, and lose a static configuration; "
 				      "match it by its MAC address in the guest",
-				      m->name, (size_t)(nic - m->nics));
+				      m->name, ordinal(m, nic));
 }
 
 static void choose_nics(struct appliance *a, struct machine *m)
@@ -128,11 +138,11 @@ static void choose_nics(struct appliance *a, struct machine *m)
 		choose_model(a, m, nic);
 		choose_slot(a, m, nic);
 		if (nic->vlan)
-			appliance_note_change(a, "%s: NIC %zu was in VLAN %llu; choose a network in it with --network",
-					      m->name, i, (unsigned long long)nic->vlan);
+			appliance_note_change(a, "%s: the %s NIC was in VLAN %llu; choose a network in it", m->name,
+					      ordinal(m, nic), (unsigned long long)nic->vlan);
 		if (!nic->mac[0])
-			appliance_note_change(a, "%s: NIC %zu gets a new MAC address, and so a new DHCP lease", m->name,
-					      i);
+			appliance_note_change(a, "%s: the %s NIC gets a new MAC address, and so a new DHCP lease",
+					      m->name, ordinal(m, nic));
 	}
 	if (m->is_windows && m->n_nics > 0)
 		appliance_note_change(a, "%s: Windows finds the NICs at new PCI addresses; set static addresses again",

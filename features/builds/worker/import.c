@@ -63,8 +63,26 @@ static int pack_vm(const struct build_spec *spec, struct vm_spec *vm, size_t num
 	return 0;
 }
 
+/* Pack @note, with the VM's name @to in place of @from, which it has in its source. */
+static void pack_note(const char *note, const char *from, const char *to, struct pack *p)
+{
+	const char *title_end = strstr(note, ": "), *at = note;
+	const size_t n = strlen(from);
+	struct buf text = {0};
+
+	if (title_end && (strncmp(at, from, n) != 0 || at[n] != ':'))
+		at = title_end + 2;
+	if (n > 0 && strncmp(at, from, n) == 0 && at[n] == ':')
+		buf_printf(&text, "%.*s%s%s", (int)(at - note), note, to, at + n);
+	else
+		buf_printf(&text, "%s", note);
+	buf_append(&text, "", 1);
+	pack_str(p, (const char *)text.data);
+	buf_free(&text);
+}
+
 /* The other notes keep their titles, such as "changed: ". */
-static void pack_left_out(char *text, struct pack *p)
+static void pack_left_out(char *text, const char *from, const char *to, struct pack *p)
 {
 	char *rest = text;
 
@@ -73,7 +91,7 @@ static void pack_left_out(char *text, struct pack *p)
 	while (rest && strncmp(rest, "# ", 2) == 0 && rest - text < LEFT_OUT_BYTES_MAX) {
 		const char *line = strsep(&rest, "\n");
 
-		pack_str(p, line + (strncmp(line, LEFT_OUT, strlen(LEFT_OUT)) == 0 ? strlen(LEFT_OUT) : 2));
+		pack_note(line + (strncmp(line, LEFT_OUT, strlen(LEFT_OUT)) == 0 ? strlen(LEFT_OUT) : 2), from, to, p);
 	}
 	if (rest && rest[0] == '#')
 		pack_str(p, "more, which kedge import --dry-run lists");
@@ -85,6 +103,7 @@ static int write_plan(const struct build_spec *spec, bool runs, struct err *e)
 	struct buf text = {0}, plan = {0};
 	struct pack p = {.out = &plan};
 	struct document *documents = NULL;
+	char source_name[NAME_BYTES_MAX] = ""; /* of a single VM */
 	size_t n = 0;
 	int rc = file_read("vms.yaml", 1u << 20, &text, e) < 0 ||
 				 documents_read("vms.yaml", ".", &text, NULL, &documents, &n, e) < 0
@@ -98,11 +117,12 @@ static int write_plan(const struct build_spec *spec, bool runs, struct err *e)
 		if (documents[i].kind != &vm_kind)
 			continue;
 		documents[i].vm.run = runs;
+		text_fit(source_name, sizeof source_name, n == 1 ? documents[i].vm.name : "");
 		rc = pack_vm(spec, &documents[i].vm, i, n, &p, e);
 	}
 	pack_end(&p);
 	buf_append(&text, "", 1);
-	pack_left_out((char *)text.data, &p);
+	pack_left_out((char *)text.data, source_name, spec->name, &p);
 	pack_end(&p);
 	if (rc == 0)
 		rc = file_replace(BUILD_PLAN, plan.data, plan.len, 0600, e);

@@ -41,8 +41,9 @@ class Definitions(test_import.Case):
                              {"network": "lan", "mac": "bc:24:11:00:00:02", "pci-slot": 20, "model": "e1000",
                               "unplugged": True}]})
             self.assertRegex(left_out, r"(?s)CD-ROM drive ide2.*firewall.*snapshots \(1\).*pending")
-            self.assertRegex(changed, "(?s)CPU model.*boot disk becomes the first.*NIC 1 was in VLAN 20.*virtio 1.0")
-        self.assertIn("NIC 0 may get another interface name", self.plan("100.conf", CONF + "machine: q35\n")[2])
+            self.assertRegex(changed,
+                             "(?s)CPU model.*boot disk becomes the first.*second NIC was in VLAN 20.*virtio 1.0")
+        self.assertIn("first NIC may get another interface name", self.plan("100.conf", CONF + "machine: q35\n")[2])
         self.assertIn("lsi becomes SATA", self.plan("100.conf", CONF.replace("scsihw", "#"))[2])
 
     def test_libvirt(self):
