@@ -137,6 +137,7 @@ void check_result_free(struct check_result *r);
 /* Empty text matches everything. The text is encoded as in the entries. */
 struct search {
 	char text[AUDIT_FIELDS][PRINCIPAL_BYTES_MAX]; /* action: a prefix; object: a part; the others: equal */
+	char words[PRINCIPAL_BYTES_MAX];              /* each is a part of any field, in any case */
 	char since[SEARCH_KEY_BYTES_MAX], before[SEARCH_KEY_BYTES_MAX]; /* bounds of the key */
 	size_t limit;
 

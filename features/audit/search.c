@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 static bool matches_field(enum audit_field field, struct message_bin text, const char *filter)
 {
@@ -16,6 +17,28 @@ static bool matches_field(enum audit_field field, struct message_bin text, const
 	if (field == AUDIT_OBJECT)
 		return memmem(text.p, text.n, filter, n) != NULL;
 	return (field == AUDIT_ACTION ? text.n >= n : text.n == n) && memcmp(text.p, filter, n) == 0;
+}
+
+static bool contains(struct message_bin text, const char *word, size_t n)
+{
+	for (size_t at = 0; at + n <= text.n; at++)
+		if (strncasecmp((const char *)text.p + at, word, n) == 0)
+			return true;
+	return false;
+}
+
+static bool has_words(const struct entry *e, const char *words)
+{
+	for (size_t n; *(words += strspn(words, " ")); words += n) {
+		enum audit_field field = AUDIT_NODE;
+
+		n = strcspn(words, " ");
+		while (field < AUDIT_FIELDS && !contains(e->text[field], words, n))
+			field++;
+		if (field == AUDIT_FIELDS)
+			return false;
+	}
+	return true;
 }
 
 /* The checksum tells an entry from a changed version of it, so that both are shown. */
@@ -31,6 +54,8 @@ static bool matches(const struct search *s, const struct entry *e, char ret_key[
 	for (enum audit_field field = 0; field < AUDIT_FIELDS; field++)
 		if (!matches_field(field, e->text[field], s->text[field]))
 			return false;
+	if (!has_words(e, s->words))
+		return false;
 	key_of(e, ret_key);
 	return strcmp(ret_key, s->since) >= 0 && (!s->before[0] || strcmp(ret_key, s->before) < 0);
 }

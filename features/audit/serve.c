@@ -118,7 +118,8 @@ int search_from_params(const struct msgpack_object *params, struct search *ret, 
 	for (enum audit_field field = AUDIT_NODE; field < AUDIT_FIELDS; field++)
 		if (read_text(params, entry_field_name(field), ret->text[field], sizeof ret->text[field], e) < 0)
 			return PROTO_E_INVALID;
-	if (read_time(params, "since", ret->since, e) < 0)
+	if (read_text(params, "search", ret->words, sizeof ret->words, e) < 0 ||
+	    read_time(params, "since", ret->since, e) < 0)
 		return PROTO_E_INVALID;
 	return read_time(params, "before", ret->before, e);
 }

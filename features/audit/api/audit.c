@@ -4,6 +4,7 @@
 
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/alerts/troubles.h"
+#include "base/features.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/kinds/audit_target.h"
 #include "features/audit/audit.h"
@@ -19,6 +20,8 @@ const struct param params_audit_list[] = {
 	{"object", PARAM_STRING, .help = "only objects that contain this"},
 	{"outcome", PARAM_STRING, .help = "only this outcome: ok, or an error symbol such as denied"},
 	{"credential", PARAM_STRING, .help = "only this credential, such as user-token/ID"},
+	{"search", PARAM_STRING, .help = "only entries that contain all these words, in any field and any case",
+	 .level = FEATURE_SERVER_RULES},
 	{"since", PARAM_STRING, .help = "only entries from this UTC time on"},
 	{"before", PARAM_STRING, .help = "only entries before this UTC time, or the 'next' of the previous page"},
 	{"limit", PARAM_INTEGER, .help = "the number of newest entries; 50 by default, at most 1000"},

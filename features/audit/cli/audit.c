@@ -42,6 +42,7 @@ static int ask_entries(const struct args *args, struct rpc_answer *ret, struct e
 			     ARG_STR("action", option_value(args, "--action")),
 			     ARG_STR("object", option_value(args, "--object")),
 			     ARG_STR("credential", option_value(args, "--credential")),
+			     ARG_STR("search", option_value(args, "--search")),
 			     ARG_STR("outcome", option_value(args, "--outcome")), ARG_STR("since", period.since),
 			     ARG_STR("before", period.until), ARG_IF(limit, ARG_U64("limit", limit))),
 			ret, e);
@@ -152,10 +153,11 @@ static const struct command audit_commands[] = {
 	{"audit ls", "[FILTER...] [--limit N]", "show who did what from where",
 	 "Prints the last 50 entries of all nodes, or up to 1000 with --limit. Needs no quorum. The filters:\n"
 	 "  --user NAME  --source ADDRESS  --node NODE  --outcome ok|denied|ERROR\n"
-	 "  --action PREFIX  --object PART  --credential TYPE/ID  --since TIME  --before TIME\n"
+	 "  --action PREFIX  --object PART  --credential TYPE/ID  --search WORDS\n"
+	 "  --since TIME  --before TIME\n"
 	 "TIME is as for `kedge events`.\n"
 	 "  kedge audit ls --object vm/web --since 7d",
-	 "--user --source --node --outcome --action --object --credential --since --before --limit", 0,
+	 "--user --source --node --outcome --action --object --credential --search --since --before --limit", 0,
 	 command_audit_ls},
 	{"audit verify", "", "check the audit trail for changed, missing and reordered entries",
 	 "Checks each node's hash chains, and compares them with the copies on other nodes. Exits with 1 if\n"
@@ -172,6 +174,7 @@ static const struct cli_option cli_options[] = {
 	{.name = "--object", .has_value = true, .before = "--since"},
 	{.name = "--outcome", .has_value = true, .before = "--since"},
 	{.name = "--credential", .has_value = true, .before = "--since"},
+	{.name = "--search", .has_value = true, .before = "--since"},
 	{.name = "--since", .has_value = true},
 	{.name = "--before", .has_value = true},
 	{0},
