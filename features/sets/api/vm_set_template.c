@@ -5,6 +5,7 @@
 #include "agent/api/objects/effects.h"
 #include "agent/api/vms/networks.h"
 #include "agent/api/vms/placement.h"
+#include "base/features.h"
 #include "features/builds/api/template.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/identity/auth/auth.h"
@@ -33,6 +34,7 @@ static void read_private(const struct buf *stored, struct vm_set_private *ret)
 	*ret = (struct vm_set_private){.cluster_role = (uint32_t)cluster_role, .project_role = (uint32_t)project_role};
 	(void)unpack_u64(unpack_key(root, "version"), &ret->version);
 	(void)unpack_bool(unpack_key(root, "has_secrets"), &ret->has_secrets);
+	(void)unpack_bool(unpack_key(root, "has_node_files"), &ret->has_node_files);
 	(void)unpack_str(unpack_key(root, "kernel"), ret->kernel, sizeof ret->kernel);
 	(void)unpack_str(unpack_key(root, "initrd"), ret->initrd, sizeof ret->initrd);
 	if (unpack_bin(unpack_key(root, "user_data"), &text.p, &text.n))
@@ -51,6 +53,8 @@ static void write_private(const struct vm_set_private *private, struct buf *ret)
 	pack_kv_u64(&p, "project_role", private->project_role);
 	if (private->has_secrets)
 		pack_kv_bool(&p, "has_secrets", true);
+	if (private->has_node_files)
+		pack_kv_bool(&p, "has_node_files", true);
 	pack_kv_str(&p, "kernel", private->kernel);
 	pack_kv_str(&p, "initrd", private->initrd);
 	pack_key(&p, "user_data");
@@ -89,7 +93,9 @@ static const char *digest_cb(const void *ctx, const char *path)
 {
 	const struct vm_set_private *private = ctx;
 
-	return !path[0] ? NULL : strcmp(path, KERNEL) == 0 ? private->kernel : private->initrd;
+	if (private->kernel[0] && strcmp(path, KERNEL) == 0)
+		return private->kernel;
+	return private->initrd[0] && strcmp(path, INITRD) == 0 ? private->initrd : NULL;
 }
 
 static int user_data_cb(const void *ctx, const char *, const char *, struct buf *ret, struct err *)
@@ -100,14 +106,21 @@ static int user_data_cb(const void *ctx, const char *, const char *, struct buf 
 	return 0;
 }
 
+/* A path without a digest names a file on the nodes, and stays. */
+static void name_boot_file(char path[PATH_BYTES_MAX], const char *digest, const char *stored)
+{
+	if (digest[0] || path[0] != '/')
+		text_fit(path, PATH_BYTES_MAX, digest[0] ? stored : "");
+}
+
 static void pack_member(const struct vm_set_spec *set, const struct vm_set_private *private, uint32_t number,
 			struct pack *p)
 {
 	struct vm_spec *vm = vm_set_member(set, number, private->version);
 
 	vm->run = set->count > 0; /* the trial for an empty set needs no capacity */
-	text_fit(vm->boot.kernel, PATH_BYTES_MAX, private->kernel[0] ? KERNEL : "");
-	text_fit(vm->boot.initrd, PATH_BYTES_MAX, private->initrd[0] ? INITRD : "");
+	name_boot_file(vm->boot.kernel, private->kernel, KERNEL);
+	name_boot_file(vm->boot.initrd, private->initrd, INITRD);
 	text_fit(vm->cloud_init.user_data, PATH_BYTES_MAX, private->user_data.len > 0 ? "/user-data" : "");
 	vm->said |= 1ull << (kind_field(&vm_kind, "networks") - vm_kind.fields); /* see complete() */
 	vm->said |= 1ull << (kind_field(&vm_kind, "hardware") - vm_kind.fields);
@@ -120,8 +133,9 @@ static void pack_member(const struct vm_set_spec *set, const struct vm_set_priva
 static struct principal author_of(struct api *api, const struct vm_set_spec *set, const struct vm_set_private *private,
 				  char ret_project[NAME_BYTES_MAX])
 {
-	struct principal author = {
-		.role = NET_ROLE_MEMBER, .is_temporary = true, .delegation.secrets = private->has_secrets};
+	struct principal author = {.role = NET_ROLE_MEMBER,
+				   .is_temporary = !private->has_node_files,
+				   .delegation.secrets = private->has_secrets};
 
 	CHECK(store_project_of(api->store, VM_SET_KIND, set->name, ret_project));
 	(void)snprintf(author.name, sizeof author.name, VM_SET_KIND ":%s", set->name);
@@ -279,8 +293,10 @@ static void complete(const struct plan *plan, const struct msgpack_object *membe
 	}
 }
 
-/* These two replace @path with VALUE_KEPT. 1: the content is new. -ENOENT: it is neither sent nor stored. */
-static int take_digest(const struct msgpack_object *sent, char path[PATH_BYTES_MAX], char digest[DIGEST_BYTES_MAX])
+/* These two replace @path with VALUE_KEPT, unless it is on the nodes. 1: the content is new. -ENOENT: it is neither
+ * sent nor stored. */
+static int take_digest(const struct msgpack_object *sent, bool may_be_on_nodes, char path[PATH_BYTES_MAX],
+		       char digest[DIGEST_BYTES_MAX])
 {
 	char old[DIGEST_BYTES_MAX];
 
@@ -288,7 +304,7 @@ static int take_digest(const struct msgpack_object *sent, char path[PATH_BYTES_M
 	if (strcmp(path, VALUE_KEPT) == 0)
 		return digest[0] ? 0 : -ENOENT;
 	digest[0] = '\0';
-	if (!path[0])
+	if (!path[0] || (may_be_on_nodes && path[0] == '/' && (!sent || unpack_is_nil(sent))))
 		return 0;
 	text_fit(path, PATH_BYTES_MAX, VALUE_KEPT);
 	return unpack_str(sent, digest, DIGEST_BYTES_MAX) && image_is_digest(digest) ? strcmp(old, digest) != 0
@@ -316,8 +332,9 @@ static int take_template(struct plan *plan, struct vm_set_private *private, stru
 	const struct msgpack_object *member = unpack_key(plan->doc, "member");
 	struct vm_spec *t = &((struct vm_set_spec *)plan->spec)->template;
 	char *const paths[] = {t->boot.kernel, t->boot.initrd, t->cloud_init.user_data};
-	const int taken[] = {take_digest(unpack_key(member, "kernel_digest"), paths[0], private->kernel),
-			     take_digest(unpack_key(member, "initrd_digest"), paths[1], private->initrd),
+	const bool on_nodes = store_level(plan->api->store) >= FEATURE_SERVER_RULES;
+	const int taken[] = {take_digest(unpack_key(member, "kernel_digest"), on_nodes, paths[0], private->kernel),
+			     take_digest(unpack_key(member, "initrd_digest"), on_nodes, paths[1], private->initrd),
 			     take_text(unpack_key(member, "user_data"), paths[2], &private->user_data)};
 	static const char *const names[] = {"template.boot.kernel", "template.boot.initrd",
 					    "template.cloud-init.user-data"};
@@ -334,6 +351,22 @@ static int take_template(struct plan *plan, struct vm_set_private *private, stru
 			text_fit(paths[i], PATH_BYTES_MAX, VALUE_NEW);
 	}
 	return 0;
+}
+
+/* As for a single VM, only a permanent admin may name a file on the nodes. A rebuild or a recovery plan keeps the set,
+ * which then reports that it cannot create members. */
+static int check_node_files(struct plan *plan, struct vm_set_private *private, struct mistake *m)
+{
+	const struct vm_spec *t = &((const struct vm_set_spec *)plan->spec)->template;
+	const struct principal *caller = plan->api->caller;
+	const bool has_kernel = t->boot.kernel[0] == '/', has_any = has_kernel || t->boot.initrd[0] == '/';
+
+	private->has_node_files = has_any && caller->role == NET_ROLE_ADMIN && !caller->is_temporary;
+	if (!has_any || private->has_node_files || caller->role == NET_ROLE_NODE)
+		return 0;
+	plan->is_denied = true;
+	return mistake_in(m, NULL, has_kernel ? "template.boot.kernel" : "template.boot.initrd",
+			  "only a permanent administrator may refer to files on the nodes; upload it with kedge apply");
 }
 
 /* Without count, a set keeps its members, even if it no longer scales automatically. */
@@ -393,6 +426,8 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 		rc = take_template(plan, &hidden, m);
 	if (hidden.version == old_hash) /* a recovery plan translates a template, and keeps its version */
 		hidden.version = old_version;
+	if (rc == 0 && hidden.version != old_version)
+		rc = check_node_files(plan, &hidden, m);
 	if (rc == 0 && hidden.version != old_version) {
 		hidden.cluster_role = caller->role;
 		hidden.project_role = principal_role_in(caller, plan->places->project);

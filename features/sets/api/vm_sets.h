@@ -17,6 +17,7 @@ struct vm_set_private {
 	uint64_t version;                    /* a hash of the template and its files */
 	uint32_t cluster_role, project_role; /* of the template's author */
 	bool has_secrets;                    /* they were delegated to the author, a hub */
+	bool has_node_files;                 /* the author, a permanent admin, has named boot files on the nodes */
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
 	struct buf user_data; /* the caller frees it */
 };

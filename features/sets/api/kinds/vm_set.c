@@ -77,7 +77,7 @@ static void put_members(const void *row, struct result_out *out)
 #define S struct set_row
 static const struct result_key status_keys[] = {
 	{"state", RESULT_STRING, FROM(state),
-	 .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|refused|standby"},
+	 .values = "pending|ready|scaling|updating|degraded|limited|halted|paused|refused|standby|unknown"},
 	{"desired", RESULT_INTEGER, FROM(status.desired)},
 	{"ready", RESULT_INTEGER, FROM(status.ready)},
 	{"updated", RESULT_INTEGER, FROM(status.updated)},
@@ -129,6 +129,10 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	vm_set_load_private(api, name, &set->private);
 	set->api = api;
 	set->state = set->status.revision == row.revision ? set->status.state : "pending";
+	if (!node_leads(api->node)) { /* only the leader notices that a member has failed */
+		set->state = "unknown";
+		set->status.ready = 0;
+	}
 	*(is_limited(&set->status) ? &set->limit : &set->error) = set->status.error;
 	set->wait = find_wait(api, name, &set->status);
 	next = vm_set_next_period(&set->spec.scale, clock_cluster());
