@@ -60,6 +60,13 @@ size_t store_vm_cdroms(struct store *s, const char *vm, char ret[VM_CDROMS_MAX][
 	return n;
 }
 
+static void suggest_ejecting(struct store_result *r, const char *vm)
+{
+	store_suggest(r, "resource.get", vm, "; run `kedge vm eject %s` first", vm);
+	text_fit(r->keys.remedy.param, sizeof r->keys.remedy.param, "kind");
+	text_fit(r->keys.remedy.value, sizeof r->keys.remedy.value, "vm");
+}
+
 void store_image_release(struct store *s, const char *image, struct store_result *r)
 {
 	sqlite3_stmt *st = sql_query(
@@ -69,8 +76,11 @@ void store_image_release(struct store *s, const char *image, struct store_result
 
 	while (sql_row(&s->q, st)) {
 		sql_str(st, 0, vm, sizeof vm);
-		store_refuse(r, PROTO_E_CONFLICT, "image '%s' is in a CD-ROM drive; run `kedge vm %s %s` first", image,
-			     strcmp(store_boot_once(s, vm).image, image) == 0 ? "restart" : "eject", vm);
+		store_refuse(r, PROTO_E_CONFLICT, "image '%s' is in a CD-ROM drive of VM '%s'", image, vm);
+		if (strcmp(store_boot_once(s, vm).image, image) == 0)
+			store_suggest(r, "vm.restart", vm, "; run `kedge vm restart %s` first", vm);
+		else
+			suggest_ejecting(r, vm);
 	}
 	if (r->code == 0)
 		sql_write(&s->q, "DELETE FROM uefi_images WHERE name=?", "s", image);

@@ -199,11 +199,26 @@ static const struct result_key silence_keys[] = {
 #undef S
 const struct result silence_result = {"Silence", silence_keys};
 
+struct listed_silence {
+	const struct silence *silence;
+	char project[NAME_BYTES_MAX];
+};
+
+#define S struct listed_silence
+static const struct result_key listed_silence_keys[] = {
+	{"", RESULT_KEYS, BEHIND(silence), .of = &silence_result},
+	{"project", RESULT_STRING | OR_ABSENT, FROM(project), .help = "whose operators may end it"},
+	{0},
+};
+#undef S
+const struct result listed_silence_result = {"ListedSilence", listed_silence_keys};
+
 void silences_put(struct api *api, const struct silences *all, struct result_out *out)
 {
-	char project[NAME_BYTES_MAX];
+	for (const struct silence *s = all->v; s && s < all->v + all->n; s++) {
+		struct listed_silence row = {.silence = s};
 
-	for (const struct silence *s = all->v; s && s < all->v + all->n; s++)
-		if (s->until > all->now && !s->node[0] && !s->window[0] && silence_is_shown(api, s, project))
-			result_put_row(out, s);
+		if (s->until > all->now && !s->node[0] && !s->window[0] && silence_is_shown(api, s, row.project))
+			result_put_row(out, &row);
+	}
 }

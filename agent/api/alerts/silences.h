@@ -31,7 +31,7 @@ uint32_t silence_severity(const struct trouble *t, const struct store_alert *kno
 bool silence_is_shown(struct api *api, const struct silence *s, char ret_project[NAME_BYTES_MAX]);
 
 /* The row is a struct silence. */
-extern const struct result silence_result;
+extern const struct result listed_silence_result, silence_result;
 
 /* Put the stored silences that are in effect. */
 void silences_put(struct api *api, const struct silences *all, struct result_out *out);

@@ -30,6 +30,7 @@ static const struct result_key alert_keys[] = {
 	{"code", RESULT_STRING, FROM(code)},
 	{"severity", RESULT_STRING, FROM(severity), .values = "warning|critical"},
 	{"object", RESULT_STRING, VIA(trouble, object)},
+	{"project", RESULT_STRING | OR_ABSENT, VIA(trouble, project), .help = "whose operators may silence it"},
 	{"text", RESULT_STRING, VIA(trouble, text)},
 	{"since", RESULT_TIME | OR_NULL, FROM(since)},
 	{"remedy", RESULT_STRING | OR_NULL, VIA(trouble, remedy)},
@@ -104,7 +105,7 @@ static void put_silences(const void *row, struct result_out *out)
 static const struct result_key troubles_keys[] = {
 	{"problems", RESULT_STRING | AS_LIST, .put = put_problems, .help = "the texts of the alerts"},
 	{"alerts", RESULT_OBJECT | AS_LIST, .put = put_alerts, .of = &alert_result},
-	{"silences", RESULT_OBJECT | AS_LIST | OR_ABSENT, .put = put_silences, .of = &silence_result},
+	{"silences", RESULT_OBJECT | AS_LIST | OR_ABSENT, .put = put_silences, .of = &listed_silence_result},
 	{"survives_node_failure", RESULT_BOOLEAN, FROM(survives), WHEN(failover),
 	 .help = "false only if `failover` is no"},
 	{"failover", RESULT_STRING | OR_NULL | MAY_LACK, FROM(failover), .values = "yes|unverified|no",

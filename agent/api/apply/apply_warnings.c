@@ -132,6 +132,21 @@ static void warn_of_firewall(const char *vm, const struct vm_spec *old, const st
 			is_inbound ? "inbound" : "outbound");
 }
 
+/* Anti-spoofing admits only the new address at once, but the guest keeps the one that it has until it boots. */
+static void warn_of_address(struct api *api, const char *name, const struct vm_spec *old, const struct vm_spec *spec,
+			    struct buf *effects)
+{
+	const struct store_vm *vm = node_find_vm(api->node, name);
+
+	for (const struct vm_card *nic = spec->networks; vm->owner && nic < spec->networks + spec->n_networks; nic++)
+		for (const struct vm_card *was = old->networks; was < old->networks + old->n_networks; was++)
+			if (was->slot == nic->slot && strcmp(was->network, nic->network) == 0 && nic->prefix &&
+			    strcmp(was->address, nic->address) != 0)
+				effect_add(effects, EFFECT_WARNING, "vm", name,
+					   "is cut off from %s at once, until it is restarted or its guest uses %s",
+					   nic->network, nic->address);
+}
+
 void apply_warn_of_internal(struct api *api, const struct apply_places *places, const char *vm,
 			    const struct vm_spec *spec)
 {
@@ -163,6 +178,7 @@ void apply_warn(struct api *api, const struct msgpack_object *doc, const struct 
 	warn_of_login(api, doc, v->name, old, spec, effects);
 	warn_of_firmware(api, v->name, volume, effects);
 	if (exists) {
+		warn_of_address(api, v->name, old, spec, effects);
 		warn_of_firewall(v->name, old, spec, true, effects);
 		warn_of_firewall(v->name, old, spec, false, effects);
 	}

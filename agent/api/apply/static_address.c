@@ -76,6 +76,10 @@ const char *static_address_check(const struct vm_card *nic, bool has_dhcp, const
 	if (nic->prefix || nic->gateway[0]) {
 		if (has_dhcp)
 			return "a managed network configures its guests by DHCP; remove the prefix length and gateway";
+		if (!nic->prefix && !nic->address[0]) {
+			*ret_field = "gateway";
+			return "a gateway requires an address with a prefix length; remove it to use DHCP";
+		}
 		if (nic->prefix == 0 || nic->address[0] == '\0')
 			return "a static configuration requires an address with a prefix length, such as "
 			       "192.168.1.50/24";

@@ -72,8 +72,8 @@ static int check_values(struct api *api, const struct method *m, const struct ms
 		if (!m->is_strict && !p->level)
 			continue;
 		if (value ? !has_type(value, p->type) : p->required)
-			return err_set(e, PROTO_E_INVALID, "%s: expected the %s parameter '%s'", m->name,
-				       type_names[p->type], p->name);
+			return err_set_in(e, PROTO_E_INVALID, p->name, "%s: expected the %s parameter '%s'", m->name,
+					  type_names[p->type], p->name);
 		if (value && store_level(api->store) < p->level)
 			return err_set(
 				e, PROTO_E_CONFLICT,

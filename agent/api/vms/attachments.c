@@ -160,10 +160,14 @@ static int check_slots(struct api *api, const struct store_vm *vm, struct err *e
 	(void)node_detaching(api->node, vm, &n_detaching);
 	if (n_attached + n_detaching < slots)
 		return 0;
-	if (slots == 0)
-		return err_set_in(e, PROTO_E_TOO_MANY, "vm",
-				  "VM '%s' has no volume slots; run `kedge vm set %s volume-slots=%d`, and restart it",
-				  vm->spec.name, vm->spec.name, VM_ATTACHED_MAX);
+	if (slots == 0) {
+		struct err_remedy edit = {.method = "resource.get", .param = "kind", .value = "vm"};
+
+		text_fit(edit.name, sizeof edit.name, vm->spec.name);
+		(void)err_set_in(e, PROTO_E_TOO_MANY, "vm", "VM '%s' has no volume slots", vm->spec.name);
+		return err_remedy(e, PROTO_E_TOO_MANY, &edit, "; run `kedge vm set %s volume-slots=%d`, and restart it",
+				  vm->spec.name, VM_ATTACHED_MAX);
+	}
 	return err_set_in(e, PROTO_E_TOO_MANY, "vm", "all %zu volume slots of VM '%s' are in use; detach a volume%s",
 			  slots, vm->spec.name, slots < VM_ATTACHED_MAX ? ", or raise volume-slots" : "");
 }

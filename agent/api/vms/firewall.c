@@ -189,7 +189,7 @@ static bool covers(const struct lan_rule *a, const struct lan_rule *b)
 }
 
 /* A rule behind a wider one with the opposite action would have no effect, although its author relies on it. */
-static const char *find_hidden(const struct lan_rule *rules, size_t n, char ret[REASON_BYTES_MAX])
+static const char *find_hidden(const struct lan_rule *rules, size_t n, char ret[REASON_BYTES_MAX], size_t *ret_wider)
 {
 	for (const struct lan_rule *b = rules; b < rules + n; b++) {
 		const struct lan_rule *a = rules;
@@ -203,6 +203,7 @@ static const char *find_hidden(const struct lan_rule *rules, size_t n, char ret[
 			"rule %u would have no effect, because rule %u %s that traffic first; put it before that "
 			"rule (--before %u)",
 			b->index, a->index, a->denies ? "denies" : "allows", a->index);
+		*ret_wider = a->index;
 		return ret;
 	}
 	return NULL;
@@ -216,6 +217,27 @@ static bool has_deny(const struct vm_spec *spec)
 	return false;
 }
 
+/* Set the field of @e to the part of the last invalid rule of @spec that firewall_rules() has refused. */
+static int locate_invalid(const struct vm_spec *spec, struct err *e)
+{
+	for (size_t i = spec->n_firewall; i-- > 0;) {
+		const struct firewall_rule *rule = &spec->firewall[i];
+		struct firewall_rule without_ports = *rule, peer_only;
+		struct lan_rule parsed[FIREWALL_PORTS_MAX];
+
+		if (!add(rule, i, parsed, &(size_t){0}))
+			continue;
+		without_ports.n_ports = 0;
+		peer_only = without_ports;
+		peer_only.protocol[0] = '\0';
+		if (read_rule(&peer_only, parsed))
+			return err_field(e, PROTO_E_INVALID, "firewall.%zu.%s", i, rule->from[0] ? "from" : "to");
+		return err_field(e, PROTO_E_INVALID, "firewall.%zu.%s", i,
+				 read_rule(&without_ports, parsed) ? "protocol" : "ports");
+	}
+	return err_field(e, PROTO_E_INVALID, "firewall");
+}
+
 int firewall_check(const struct msgpack_object *doc, const char *where, const char *vm, struct err *e)
 {
 	struct lan_rule rules[LAN_RULES_MAX];
@@ -223,7 +245,7 @@ int firewall_check(const struct msgpack_object *doc, const char *where, const ch
 	struct vm_spec *spec;
 	char hidden[REASON_BYTES_MAX];
 	const char *wrong = NULL;
-	size_t n = 0;
+	size_t n = 0, wider = 0;
 
 	if (unpack_count(unpack_key(doc, "firewall")) == 0)
 		return 0;
@@ -233,10 +255,12 @@ int firewall_check(const struct msgpack_object *doc, const char *where, const ch
 	else
 		n = firewall_rules(spec, rules, &wrong);
 	if (!wrong && has_deny(spec))
-		wrong = find_hidden(rules, n, hidden);
+		wrong = find_hidden(rules, n, hidden, &wider);
+	if (wrong) {
+		(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': firewall: %s", where, where[0] ? ": " : "", vm, wrong);
+		(void)(wrong == hidden ? err_field(e, PROTO_E_INVALID, "firewall.%zu", wider)
+				       : locate_invalid(spec, e));
+	}
 	free(spec);
-	if (!wrong)
-		return 0;
-	(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': firewall: %s", where, where[0] ? ": " : "", vm, wrong);
-	return err_field(e, PROTO_E_INVALID, "firewall");
+	return wrong ? PROTO_E_INVALID : 0;
 }

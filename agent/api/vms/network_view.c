@@ -3,6 +3,7 @@
 #include "agent/api/vms/networks.h"
 
 #include "agent/api/apply/spec.h"
+#include "agent/api/cluster/members.h"
 #include "agent/api/requests/scope.h"
 
 #include <stdlib.h>
@@ -43,6 +44,8 @@ static void put_nodes(const void *row, struct result_out *out)
 		node_peer_status(r->api->node, nodes[i].node, &status);
 		node_network_problem(r->api->node, nodes[i].node, r->name, problem);
 		on.problem = problem[0] || status.heard ? problem : "not reported yet";
+		if (node_leads(r->api->node) && method_node_is_down(r->api, nodes[i].node))
+			on.problem = store_node_is_off(&nodes[i]) ? "the node is off" : "the node is down";
 		if (!network_on(r->api->store, r->name, on.node, &on.place))
 			on.place = (struct lan_network){0};
 		result_put_row(out, &on);

@@ -171,6 +171,14 @@ static int validate_lan(struct plan *plan, struct mistake *m)
 	return 0;
 }
 
+/* A rebuild or a recovery plan keeps the setting, and the network's alert reports it. */
+static bool begins_to_encrypt(const struct plan *plan)
+{
+	const struct network_spec *old = plan->old, *spec = plan->spec;
+
+	return spec->encrypt && !(old && old->encrypt) && plan->api->caller->role != NET_ROLE_NODE;
+}
+
 static int validate(struct plan *plan, struct mistake *m)
 {
 	struct network_spec *spec = plan->spec;
@@ -183,6 +191,11 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (spec->managed) {
 		if (!plan_has(plan, "encrypt"))
 			spec->encrypt = lan_can_encrypt();
+		else if (begins_to_encrypt(plan) && !lan_can_encrypt())
+			return mistake_in(m, NULL, "encrypt",
+					  "encrypt requires wireguard-tools and a kernel with WireGuard, which node %s "
+					  "lacks; install them on every node, or set encrypt: false",
+					  plan->api->name);
 		if (subnets_choose(plan, m) < 0)
 			return -EINVAL;
 		plan_set(plan, "subnet");

@@ -72,6 +72,7 @@ static int check_copy_name(struct api *api, const struct backup_job *job, struct
 {
 	const struct store_vm *vm = node_find_vm(api->node, job->source.vm);
 	char volume[NAME_BYTES_MAX];
+	struct store_volume taken;
 	size_t n = 0, longest = 1;
 	const struct store_volume *disks =
 		vm && strcmp(vm->spec.uuid, job->source.key.uuid) == 0 ? node_disks(api->node, vm, &n) : NULL;
@@ -85,6 +86,8 @@ static int check_copy_name(struct api *api, const struct backup_job *job, struct
 			strnlen(disk, is_own ? NAME_BYTES_MAX : (size_t)snprintf(NULL, 0, BACKUP_ATTACHED_DISK, i));
 
 		longest = length > longest ? length : longest;
+		if (is_own && name_of_disk(job->name, disk, volume) && store_volume(api->store, volume, &taken))
+			return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists; choose another name", volume);
 	}
 	if (strlen(job->name) + longest + sizeof "." <= NAME_BYTES_MAX)
 		return 0;

@@ -24,7 +24,7 @@ static const char *state_of(const struct service_status *s)
 
 #define S struct holder_row
 static const struct result_key service_holder_keys[] = {
-	{"state", RESULT_STRING, FROM(state), .values = "pending|ready|empty|degraded|down|standby"},
+	{"state", RESULT_STRING, FROM(state), .values = "pending|ready|empty|degraded|down|standby|unknown"},
 	{"node", RESULT_STRING | OR_NULL, FROM(node.name), .help = "that holds it"},
 	{"error", RESULT_STRING | OR_NULL, VIA(status, error)},
 	{"detail", RESULT_STRING | OR_ABSENT, FROM(detail), .values = DETAIL_ADDRESS_TAKEN,
@@ -40,6 +40,8 @@ struct holder_row service_describe_holder(struct api *api, const struct service_
 
 	if (!store_node(api->store, (uint32_t)s->holder, &row.node))
 		row.node.name[0] = '\0';
+	if (!node_leads(api->node)) /* only the leader notices that the holder has failed */
+		row.state = "unknown";
 	return row;
 }
 
@@ -112,6 +114,8 @@ void service_pack_status(struct api *api, const char *kind, const char *name, st
 
 	store_status_load(api->store, kind, name, &service_status_type, &s);
 	report = service_report(api, &key, &s);
+	if (!node_leads(api->node))
+		s.up = s.down = 0;
 	row = (struct status_row){service_describe_holder(api, &s), &s, .targets = unpack_key(report, "targets")};
 	if (store_site_is_dormant(api->store, kind, name))
 		row.holder.state = "standby";

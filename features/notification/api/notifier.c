@@ -8,6 +8,7 @@
  */
 #include "features/notification/api/notifier.h"
 
+#include "agent/api/objects/readiness.h"
 #include "agent/api/kinds.h"
 #include "features/notification/api/target.h"
 
@@ -454,6 +455,16 @@ void notifier_pack_status(struct api *api, const char *name, struct pack *p)
 
 	result_pack(p, &notification_status_result,
 		    &(struct status_row){t, stored(api, name, "digest"), stored(api, name, "incident")});
+}
+
+void notifier_judge(struct api *api, const char *name, struct readiness *r)
+{
+	const struct target *t =
+		notification_state(api)->notifier ? find_target(notification_state(api)->notifier, name) : nullptr;
+
+	for (size_t i = 0; t && i < ARRAY_LEN(t->channels) && r->state == READINESS_READY; i++)
+		if (t->channels[i].error[0])
+			readiness_fail(r, NEEDS_OTHERS, "%s", t->channels[i].error);
 }
 
 /* The error is not quoted: viewers read alerts, and it may contain the URL. */

@@ -13,6 +13,9 @@ struct trouble_list;
 extern const struct result notification_status_result;
 
 void notifier_pack_status(struct api *api, const char *name, struct pack *p);
+/* Fail @r if the last delivery of any kind of message has failed. */
+struct readiness;
+void notifier_judge(struct api *api, const char *name, struct readiness *r);
 void notifier_find_alerts(struct trouble_list *l);
 
 /* ---- notifier_test.c ---- */

@@ -195,8 +195,8 @@ class Guests(Shop):
         self.addCleanup(b.close)
         b.open(urllib.parse.urlsplit(web.link(c))._replace(netloc="127.0.0.1:%d" % port).geturl())
         b.navigate("VMs", "till", "Firewall")
-        b.shows("to %s port 443 denied by rule 0" % PC, "main")
-        b.shows("0: deny 10.77.0.0/24", "main")
+        b.shows("to %s port 443 denied by outbound rule 1" % PC, "main")
+        b.shows("1: deny 10.77.0.0/24", "main")
         b.click("Test a connection")
         for host, text in ((PC, "fails at the step “rule”"), (INTERNET, "The traffic passes")):
             b.fill("host", host)

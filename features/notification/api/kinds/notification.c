@@ -9,4 +9,5 @@
 const struct kind_ops notification_ops = {.kind = &notification_kind,
 					  .limit = NOTIFICATIONS_MAX,
 					  .status = notifier_pack_status,
-					  .status_result = &notification_status_result};
+					  .status_result = &notification_status_result,
+					  .readiness = notifier_judge};
