@@ -210,7 +210,7 @@ class Backups(test_ui.UiCase):
         self.act("Restore golden")
         b.fill("name", "web")
         b.click("Restore")
-        b.shows("A VM named web already exists", "dialog [role=alert]")
+        b.shows("VM 'web' already exists", "dialog [role=alert]")
         b.fill("name", "old")
         self.confirm("Restore", "Restore of web as old succeeded")
         self.assertEqual(self.content_of(c, "old"), self.image)
@@ -367,7 +367,9 @@ class Backups(test_ui.UiCase):
         b.shows("db blocked", PLAN)  # these nodes run no guests
         b.click("Test")
         b.click(selector="[name=earlier_point]")
-        b.fill("at", self.points("db")[0]["time"])
+        b.wait(lambda: b.script("return document.querySelector(arguments[0])",  # it is shown in local time
+                                "[name=at] [value='%s']" % self.points("db")[0]["time"]),
+               "the point is offered").click()
         b.shows("db returns to", "[data-earlier]")
         b.click(selector="[name=start_vms]")
         self.confirm("Start test", "Test of shop succeeded")

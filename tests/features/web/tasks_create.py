@@ -151,7 +151,7 @@ class CreateTasks(WizardCase):
         self.proceed(name="wall", start=True)
         self.assertNotIn("hush", self.shown_yaml())
         b.click("Create VM")
-        self.is_marked("sha256", "mismatch")
+        self.returns_to("sha256", "mismatch")
         self.answer(sha256=hashlib.sha256(ova).hexdigest())
         b.click("Review")
         b.click("Create VM")

@@ -81,6 +81,11 @@ class Wizards:
         self.b.shows(text, ".wizard-error")
         self.b.wait(lambda: self.b.find('[name="%s"][aria-invalid]:focus' % name), name + " is marked and focused")
 
+    def returns_to(self, name, text):
+        """After an outside server has failed, the step with its fields is shown again."""
+        self.b.shows(text, ".wizard-failure")
+        self.b.wait(lambda: self.b.find('[name="%s"]' % name), name + " can be corrected")
+
     def shown_yaml(self):
         self.b.click("Show YAML")
         self.b.shows("kind: ", ".wizard pre")

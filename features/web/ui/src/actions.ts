@@ -7,15 +7,15 @@ import { fromDraft } from './document';
 import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
-import { forecastView, removal } from './members';
 import { isMoving } from './migration';
-import { effectsView, effectTexts } from './outcome';
-import { query } from './query';
+import { effectsView } from './outcome';
+import { query, resources } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
 import { taskButton } from './tasks';
 import { Action, ClusterNode, DirectoryUserStatus, Doc, FleetRolloutStatus, Job, Kind, Parameter, Plan, Schema, UserStatus, Vm, VmSetStatus, Volume } from './types';
-import { changeButton, note } from './widgets';
+import { deletedVms } from './vm/deleted';
+import { changeButton } from './widgets';
 import { TaskId } from './wizards';
 
 interface Wording {
@@ -24,9 +24,10 @@ interface Wording {
   text?: string;
   /** The objects that it also affects. */
   affected?(names: string[]): string[];
-  warning?(names: string[]): string | undefined;
-  /** The server's dry run. */
-  forecast?(names: string[]): Child;
+  /** The parameters that the dialog leaves out. The default is `project`, which the object implies. */
+  hidden?: string[];
+  /** The parameter that names the object, if it is not `name`. */
+  subject?: string;
   isImmediate?: boolean;
   isDestructive?: boolean;
   /** The method ignores idempotency keys. */
@@ -38,6 +39,8 @@ interface Wording {
   fields?(names: string[]): Record<string, Schema>;
 }
 
+/** Follows a password, and is not sent. */
+const REPEATED: Parameter = { name: 'repeated', type: 'string', required: true, description: '' };
 const FORCE: Parameter = { name: 'force', type: 'boolean', description: 'proceed although VMs, exports or the quorum are interrupted' };
 
 const canGoDown = (node: ClusterNode): boolean => ['up', 'draining'].includes(node.state) && node.role !== 'witness';
@@ -86,13 +89,19 @@ const WORDINGS: Record<string, Wording> = {
     isDestructive: true, applies: (vm: Vm) => !vm.isolated && !vm.deleting,
     text: 'All its network traffic is cut until you reconnect it, and a snapshot is taken. The guest keeps running, with its consoles and passthrough devices.',
   },
+  'vm.boot': { label: 'Boot from an ISO', applies: (vm: Vm) => !vm.container?.image && !vm.deleting },
+  'vm.password': { label: 'Reset a login', applies: (vm: Vm) => !vm.container?.image && vm.state === 'running' },
+  'vm.repair': { applies: (vm: Vm) => !!vm.container?.image && !vm.deleting },
   'vm.reconnect': { applies: (vm: Vm) => !!vm.isolated, text: 'The isolation ends, and the guest can use its networks again.' },
   'vm.encrypt': {
     label: 'Encrypt disks', applies: (vm: Vm) => !vm.deleting && plainVolumes([vm.name]).length > 0, affected: plainVolumes,
     text: `${ENCRYPT_TEXT} The VM keeps its UUID, addresses and TPM. Snapshots from before encryption stay readable until you delete them all.`,
-    warning: names => state.status?.vms.some(vm => names.includes(vm.name) && vm.state !== 'stopped') ? 'Shut the VM down first.' : undefined,
   },
   'volume.encrypt': { applies: (v: Volume) => !v.encrypted && !v.exported, text: `${ENCRYPT_TEXT} Its VM must be stopped.` },
+  'volume.set_aside': {
+    label: 'Set aside', text: 'The volume gets another name, so that its own is free. It keeps its data.',
+    applies: (v: Volume) => !v.vm && !v.exported && !!deletedVms().data?.vms.some(vm => vm.volumes.some(({ name }) => name === v.name)),
+  },
   'volume.verify': { text: 'A scrub compares all replicas in the background.' },
   'volume.attach': { applies: (v: Volume) => !v.vm && !v.exported, text: 'The VM needs a free volume slot. Its definition and its backups do not include the volume.' },
   'volume.detach': {
@@ -113,7 +122,7 @@ const WORDINGS: Record<string, Wording> = {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes; those that cannot are shut down and restarted there. ' +
       'It accepts none until it is undrained or rebooted.',
-    forecast: ([node = '']) => forecastView('node.drain', { node, force: true }),
+    subject: 'node',
   },
   'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' && !node.leaving },
   'node.set_aside': {
@@ -147,14 +156,16 @@ const WORDINGS: Record<string, Wording> = {
   'node.remove': {
     label: 'Remove node', isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
     text: 'The node leaves the cluster permanently. The machine can join again only after a reset, which erases its disks, including any kept replicas.',
-    warning: names => names.flatMap(name => effectTexts(removal(name).data ?? {})).join(' '),
   },
   'job.cancel': {
     label: 'Cancel job', applies: (job: Job) => !['succeeded', 'cancelled'].includes(job.state),
     text: 'The job stops and is not retried. If it has failed, its alert clears.',
   },
-  'user.token': { label: 'Create token', isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
-  'user.password': { label: 'Set password' },
+  'user.token': { label: 'Create token', hidden: [], isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
+  'user.password': {
+    label: 'Set password', hidden: ['role', 'project'], text: 'The user’s sessions end. The roles do not change.',
+    fields: () => ({ [REPEATED.name]: { title: 'Confirmation', writeOnly: true } }),
+  },
   'user.reset_totp': {
     label: 'Reset two-factor login', isDestructive: true, applies: (user: { status?: UserStatus }) => !!user.status?.totp,
     text: 'Use this if the user has lost the device. The user’s sessions end, and the password alone is enough to enrol again.',
@@ -206,11 +217,11 @@ function isSetAside(node: ClusterNode): boolean {
 /** Nodes and jobs have methods, but are not resource kinds, so the schema does not list them. */
 const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'set_aside', 'take_back', 'reboot', 'shutdown', 'sleep', 'wake', 'fence_ack', 'remove'], job: ['cancel'] };
 
-/** Guest streams and enrolment have their own views. */
-const HIDDEN = ['show', 'console', 'screen', 'agent', 'call', 'set_totp', 'grant'];
+/** These have views of their own, or apply to deleted VMs. */
+const HIDDEN = ['show', 'console', 'screen', 'agent', 'call', 'set_totp', 'grant', 'reach', 'undelete', 'erase'];
 
-/** Parameters that the address or the server supplies. */
-const IMPLICIT = ['name', 'stale', 'session', 'num'];
+/** Parameters that the address or the server supplies, that only programs need, or for which a refusal asks. */
+const IMPLICIT = ['name', 'stale', 'session', 'num', 'if_fenced', 'remove_last_admin'];
 
 const WIZARDS: Record<string, TaskId> = { vm: 'create-vm', network: 'create-network', user: 'add-user', notification: 'set-up-alerts' };
 
@@ -234,15 +245,16 @@ function parameterSchema({ name, type, description }: Parameter): Schema {
 }
 
 /** A form for `parameters`, and the values entered in it. */
-export function parameterForm(parameters: Parameter[], fields: Record<string, Schema> = {}): { view(): Child; values(): Doc } {
+export function parameterForm(parameters: Parameter[], fields: Record<string, Schema> = {}): { view(): Child; values(): Doc; isComplete(): boolean } {
   const draft: Doc = {};
   const schema: Schema = {
     required: parameters.filter(parameter => parameter.required).map(parameter => parameter.name),
     properties: Object.fromEntries(parameters.map(parameter => [parameter.name, { ...parameterSchema(parameter), ...fields[parameter.name] }])),
   };
+  const values = (): Doc => (fromDraft(draft, schema) ?? {}) as Doc;
   return {
-    view: () => parameters.length > 0 && formView(draft, schema, { isNew: true }),
-    values: () => (fromDraft(draft, schema) ?? {}) as Doc,
+    view: () => parameters.length > 0 && formView(draft, schema, { isNew: true }), values,
+    isComplete: () => !!schema.required?.every(name => name in values()),
   };
 }
 
@@ -271,15 +283,20 @@ export function chips(names: string[]): Child {
 
 function perform(kind: string, action: Action, wording: Wording, names: string[]): unknown {
   const label = wording.label ?? title(action.name);
-  const form = parameterForm((action.parameters ?? wording.parameters ?? []).filter(parameter => !IMPLICIT.includes(parameter.name)), wording.fields?.(names));
+  const fields = wording.fields?.(names) ?? {}, hidden = [...IMPLICIT, ...wording.hidden ?? ['project']], [only = '', other] = names;
+  const parameters = (action.parameters ?? wording.parameters ?? []).filter(parameter => !hidden.includes(parameter.name));
+  const form = parameterForm(REPEATED.name in fields ? [...parameters, REPEATED] : parameters, fields);
   const isRemoval = action.name === 'remove';
   const submit = async (): Promise<void> => {
+    const { repeated, ...json } = form.values();
     let result: Doc = {};
+    if (REPEATED.name in fields && repeated !== json.password) throw new Error('The passwords differ.');
     await forEach(names, async name => {
       result = isRemoval ? await call('DELETE', objectPath(kind, name))
-        : await call('POST', objectPath(kind, name, action.name), { json: form.values(), isUnrepeatable: wording.isUnrepeatable });
+        : await call('POST', objectPath(kind, name, action.name), { json, isUnrepeatable: wording.isUnrepeatable });
     });
     if (isRemoval) go(listOf(kind));
+    if (kind === 'volume' && action.name === 'set_aside') go(pageOf(kind, String(result.to)));
     if (typeof result.token !== 'string') return toast(`${label}: ${action.name === 'test' ? 'succeeded' : 'accepted'} for ${subject(kind, names)}`);
     showOnce(`Token for ${subject(kind, names)}`, result.token,
       typeof result.expires === 'string' && h('p', {}, `It expires ${moment(result.expires)}.`));
@@ -287,11 +304,10 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
   if (wording.isImmediate) return submit().catch(toastFailure);
   return ask({
     title: `${label}: ${subject(kind, names)}`, about: [kind, ...names], confirm: label, isDestructive: wording.isDestructive, submit,
-    body: () => {
-      const warning = wording.warning?.(names);
-      return [names.length > 1 && chips(names), h('p', {}, wording.text ?? capitalize(action.description ?? '')),
-        chips(wording.affected?.(names) ?? []), warning && note('warn', warning), wording.forecast?.(names), form.view()];
-    },
+    body: () => [names.length > 1 && chips(names), h('p', {}, wording.text ?? capitalize(action.description ?? '')),
+      chips(wording.affected?.(names) ?? []), form.view()],
+    request: () => other || !form.isComplete() || 'password' in form.values() ? undefined
+      : [`${kind}.${action.name}`, { [wording.subject ?? 'name']: only, ...form.values() }],
   });
 }
 
@@ -302,6 +318,14 @@ function actionsOf(kind: string): Action[] {
 
 export function actionNames(kind: string): string[] {
   return actionsOf(kind).map(action => action.name);
+}
+
+/** The labels of the buttons that actionButtons() has for `object`. */
+export function offeredLabels(kind: string, object: { name: string }): string[] {
+  return actionsOf(kind).flatMap(({ name }) => {
+    const { applies, label = title(name) } = WORDINGS[`${kind}.${name}`] ?? {};
+    return applies?.(object as never) ?? true ? label : [];
+  });
 }
 
 /** `only` selects one method. */
@@ -326,12 +350,24 @@ export function impactOf(kind: string, name: string, maxAgeMs = 3000): Plan | un
     (error): Plan => ({ effects: [{ effect: 'blocked', kind, name, text: `cannot be deleted now: ${messageOf(error)}` }] })), 0).data;
 }
 
+/** The secrets that only this object uses. */
+function ownSecrets(kind: string, name: string): string[] {
+  const secrets = kindNamed('secret');
+  return (secrets && canWrite('secret') && resources(secrets).data || [])
+    .filter(({ used_by: [user, other] }) => user?.kind === kind && user.name === name && !other).map(secret => secret.name);
+}
+
 export function deleteButton(kind: string, name: string, props = {}): Child {
+  const doomed = new Set<string>();
   let typed = '';
+  const secretField = (secret: string): Child => h('label.field.check', {}, `Also delete the secret ${secret}, which nothing else uses`, h('input', {
+    type: 'checkbox', name: `secret-${secret}`, checked: doomed.has(secret), onchange: event => doomed[event.target.checked ? 'add' : 'delete'](secret),
+  }));
   const needsName = kind === 'volume' || kind === 'backup-target';
   const submit = async (): Promise<void> => {
     if (needsName && typed !== name) throw new Error('The name does not match.');
     await call('DELETE', objectPath(kind, name));
+    for (const secret of doomed) await call('DELETE', objectPath('secret', secret)).catch(toastFailure);
     invalidate();
     toast(`Deleted ${words(kind)} ${name}`);
     go(listOf(kind));
@@ -341,6 +377,7 @@ export function deleteButton(kind: string, name: string, props = {}): Child {
     body: () => [
       h('p', {}, DELETE_TEXTS[kind] ?? 'This cannot be undone.'),
       kindNamed(kind) && effectsView(impactOf(kind, name)),
+      kindNamed(kind) && ownSecrets(kind, name).map(secretField),
       needsName && h('label.field', {}, 'Type the name to confirm',
         h('input', { name: 'confirmation', autocomplete: 'off', autocapitalize: 'off', oninput: event => typed = event.target.value })),
     ],

@@ -25,6 +25,10 @@ interface Amendment extends Pick<Operation, 'title' | 'fields' | 'required' | 'i
   text?(values: Doc): Child;
   /** Returns the top-level fields to replace. */
   change(values: Doc): Doc;
+  /** Returns other fields to try once, if the server's refusal tells which. */
+  instead?(error: unknown, values: Doc): Doc | false;
+  /** Rewords a refusal of these fields. */
+  explain?(error: unknown, fields: Doc): unknown;
 }
 
 export function subjectOf(kind: Kind, { name, uid, spec }: Resource): Subject {
@@ -76,7 +80,12 @@ export function amend(subject: Subject, amendment: Amendment): void {
     },
     submit: async values => {
       const seen = shown && isCurrent ? consequencesOf(shown) : [];
-      shown = await save(subject, amendment.change(values), plan => consequencesOf(plan).every(consequence => seen.includes(consequence)));
+      const attempt = (fields: Doc, isFirst: boolean): Promise<Changes | undefined> =>
+        save(subject, fields, plan => consequencesOf(plan).every(consequence => seen.includes(consequence))).catch((error: unknown) => {
+          const other = isFirst && amendment.instead?.(error, values);
+          return other ? attempt(other, false) : Promise.reject(amendment.explain?.(error, fields) ?? error);
+        });
+      shown = await attempt(amendment.change(values), true);
       previewed = fingerprint(values);
       return shown && STAY_OPEN;
     },

@@ -70,6 +70,11 @@ export function fieldOf(error: unknown): string {
   return error instanceof ApiError ? error.field : '';
 }
 
+/** An error in what the user has entered into `field`. */
+export function invalid(field: string, text: string): ApiError {
+  return new ApiError(400, 'invalid', text, '', field);
+}
+
 /** For a request that is no document: rethrows its error with the field that `fields` gives for the error's symbol. */
 export function withField(fields: Record<string, string>): (error: unknown) => never {
   return error => {
@@ -149,9 +154,21 @@ async function sendOnce(method: string, url: string, options: Options): Promise<
   return { text, etag: response.headers.get('ETag') ?? '' };
 }
 
+let isImpatient = false;
+
+/** The request that `begin` starts fails at once if the cluster has no leader. */
+export function withoutRetries<T>(begin: () => T): T {
+  isImpatient = true;
+  try {
+    return begin();
+  } finally {
+    isImpatient = false;
+  }
+}
+
 /** Outlasts a leader election. The repetitions share an idempotency key, so a change is made once. */
 export async function send(method: string, url: string, options: Options = {}): Promise<Reply> {
-  let deadline = options.isUnrepeatable ? 0 : Date.now() + ELECTION_MS, pause = RETRY_MS;
+  let deadline = options.isUnrepeatable || isImpatient ? 0 : Date.now() + ELECTION_MS, pause = RETRY_MS;
   const key = crypto.getRandomValues(new Uint32Array(4)).join('-');
   const headers = { ...options.headers, ...method !== 'GET' && !options.isUnrepeatable && { 'Idempotency-Key': key } };
   const identity = identityOf(method, url, options);

@@ -4,8 +4,8 @@ import { site } from './api';
 import { Child, h } from './dom';
 import { preference, setPreference } from './preferences';
 import { definitions, images } from './query';
-import { listOf } from './route';
-import { hasRole, kindNamed } from './state';
+import { go, href, listOf } from './route';
+import { hasRole, kindNamed, state } from './state';
 import { taskButton } from './tasks';
 import { Resource, Status } from './types';
 import { button, card, icon, soft } from './widgets';
@@ -31,12 +31,25 @@ function steps(): Step[] {
   ];
 }
 
+/** The user has asked for it, so it stays even if all is done. */
+const RECALLED = 'recalled';
+
+export function canRecallChecklist(): boolean {
+  return !site && hasRole('admin');
+}
+
+export function recallChecklist(): void {
+  setPreference(`checklist.${state.status?.id}`, RECALLED);
+  go(href());
+}
+
 export function checklist({ id, quorum }: Status): Child {
-  const key = `checklist.${id}`;
-  if (site || !quorum || !hasRole('admin') || preference(key)) return null;
+  const key = `checklist.${id}`, isRecalled = preference(key) === RECALLED;
+  if (!canRecallChecklist() || !quorum || (preference(key) && !isRecalled)) return null;
   const all = steps(), done = all.filter(([, , isDone]) => isDone).length;
-  if (done === all.length) setPreference(key, 'done');
-  if (done === all.length || all.some(([, , isDone]) => isDone === undefined)) return null;
+  const isOver = done === all.length && !isRecalled;
+  if (isOver) setPreference(key, 'done');
+  if (isOver || all.some(([, , isDone]) => isDone === undefined)) return null;
   return card(`First steps: ${done} of ${all.length} done`, button('Hide', () => setPreference(key, 'hidden'), { class: 'small plain' }),
     h('ul.checklist', {}, all.map(([name, reason, isDone, control]) =>
       h('li', {}, h('p', {}, h('b', {}, name), soft(reason)), isDone ? h('span.done', {}, icon('done'), 'Done') : control))));

@@ -4,11 +4,13 @@ import { socketUrl } from './api';
 import { ask } from './dialog';
 import { Child, h, redraw, VNode } from './dom';
 import { actionMenu } from './dropdown';
+import { LAYOUTS, strokesOf } from './keymap';
 import type RFB from './novnc.js';
+import { preference, setPreference } from './preferences';
 import { href } from './route';
 import { state } from './state';
 import { Vm } from './types';
-import { badge, button, soft } from './widgets';
+import { button, plainBadge, soft } from './widgets';
 import type { Terminal } from './xterm.js';
 
 const RETRY_MS = 1000;
@@ -18,11 +20,11 @@ const FONT = '"DejaVu Sans Mono", Menlo, Consolas, "Liberation Mono", monospace'
 const DISCONNECTED = 'The console was disconnected.';
 /** Requests for the terminal's status or type. An answer to a replayed one would be typed at the guest's prompt. */
 const QUERIES = /\x1b\[[?>]?\d*[nc]/g;
-const KEYSYM_SHIFT = 0xffe1;
 const KEYSYMS: Record<string, number> = { '\n': 0xff0d, '\t': 0xff09 };
 /** X keysyms, and the codes by which QEMU finds a key whatever the guest's layout is. */
 const KEYS: Record<string, [keysym: number, code: string]> = {
-  Ctrl: [0xffe3, 'ControlLeft'], Alt: [0xffe9, 'AltLeft'], Shift: [KEYSYM_SHIFT, 'ShiftLeft'], Windows: [0xffeb, 'MetaLeft'],
+  Ctrl: [0xffe3, 'ControlLeft'], Alt: [0xffe9, 'AltLeft'], AltGr: [0xffea, 'AltRight'], Shift: [0xffe1, 'ShiftLeft'],
+  Windows: [0xffeb, 'MetaLeft'],
   Esc: [0xff1b, 'Escape'], Tab: [0xff09, 'Tab'], Enter: [0xff0d, 'Enter'], Backspace: [0xff08, 'Backspace'], Print: [0xff61, 'PrintScreen'],
   Up: [0xff52, 'ArrowUp'], Down: [0xff54, 'ArrowDown'], R: [0x72, 'KeyR'],
   ...Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`F${i + 1}`, [0xffbe + i, `F${i + 1}`]])),
@@ -96,14 +98,18 @@ export abstract class Console {
       .finally(redraw);
   }
 
+  protected typingOptions(): Child {
+    return null;
+  }
+
   /** For pasting, and for phones, whose keyboards send no key events. */
   private askForText(): void {
     let text = '';
     ask({
       title: 'Type text', confirm: 'Type',
-      body: () => h('label.field', {}, 'The guest receives this text as keystrokes. A line break is Enter.', h('textarea', {
+      body: () => [h('label.field', {}, 'The guest receives this text as keystrokes. A line break is Enter.', h('textarea', {
         name: 'text', rows: 3, spellcheck: 'false', autocapitalize: 'off', oninput: event => text = event.target.value,
-      })),
+      })), this.typingOptions()],
       submit: () => this.type(text),
     });
   }
@@ -138,7 +144,7 @@ export abstract class Console {
     return h('section.console', { 'data-connected': isUsable },
       h('div.toolbar', {},
         isAlone && h('h1', {}, this.name),
-        h('span', { role: 'status' }, badge(isUsable ? 'good' : 'off', isUsable ? `Connected to ${vm.node}` : 'Not connected')),
+        h('span', { role: 'status' }, plainBadge(isUsable ? 'good' : 'off', isUsable ? `Connected to ${vm.node}` : 'Not connected')),
         h('span.wide', {}, soft(h('kbd', {}, 'Ctrl+]'), ' releases the keyboard')),
         h('div.actions', {},
           button('Type text', () => this.askForText(), { disabled: !this.isConnected }), this.controls(),
@@ -258,15 +264,24 @@ export class Screen extends Console {
     });
   }
 
-  /** QEMU maps a symbol to its key on a US keyboard, but does not press Shift for it. */
+  private layout(): string {
+    return preference(`keyboard.${this.name}`) ?? Object.keys(LAYOUTS)[0] ?? '';
+  }
+
+  protected override typingOptions(): Child {
+    return h('label.field', {}, 'Keyboard layout of the guest', h('select', {
+      name: 'layout', value: this.layout(), onchange: event => setPreference(`keyboard.${this.name}`, event.target.value),
+    }, Object.keys(LAYOUTS).map(name => h('option', {}, name))));
+  }
+
+  /** QEMU presses the key with the code. It adjusts Caps Lock by the symbol, which must therefore be that of the US layout. */
   protected async type(text: string): Promise<void> {
-    if (/[^\n\t -~]/.test(text)) throw new Error('Only ASCII characters can be typed.');
-    for (const character of text) {
-      const needsShift = /[A-Z~!@#$%^&*()_+{}|:"<>?]/.test(character);
+    for (const { code, us, modifier } of strokesOf(text, this.layout())) {
+      const held = modifier && KEYS[modifier];
       if (!this.rfb || !this.isConnected) throw new Error(DISCONNECTED);
-      if (needsShift) this.rfb.sendKey(KEYSYM_SHIFT, null, true);
-      this.rfb.sendKey(KEYSYMS[character] ?? character.charCodeAt(0), null);
-      if (needsShift) this.rfb.sendKey(KEYSYM_SHIFT, null, false);
+      if (held) this.rfb.sendKey(...held, true);
+      this.rfb.sendKey(KEYSYMS[us] ?? us.charCodeAt(0), code);
+      if (held) this.rfb.sendKey(...held, false);
       await new Promise(resolve => setTimeout(resolve, KEY_INTERVAL_MS));
     }
   }

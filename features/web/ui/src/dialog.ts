@@ -4,7 +4,8 @@ import { whenWaiting } from './api';
 import { Child, h, redraw, VNode } from './dom';
 import { failureParts, failureView, hasControl, Repeat } from './failure';
 import { Objects, pin } from './namesake';
-import { button, copyButton, icon } from './widgets';
+import { Preview, Request } from './preview';
+import { button, copyButton, icon, withUnseenErrors } from './widgets';
 
 const TOAST_MS = 5000;
 
@@ -18,6 +19,8 @@ interface Prompt {
   body(): Child;
   confirm: string | (() => string);
   isDestructive?: boolean;
+  /** What `submit` would request with the present values. The dialog shows its dry run. */
+  request?(): Request | undefined;
   /** The dialog closes when this succeeds, and shows the error otherwise. */
   submit(): Promise<unknown>;
   /** True if the body shows the error at its field. */
@@ -43,6 +46,7 @@ export function openDialog(label: string, view: () => Child): void {
 
 export function ask(prompt: Prompt): void {
   const checkObjects = prompt.about && pin(prompt.about);
+  const preview = new Preview();
   let error: unknown, isBusy = false;
   const submit: Repeat = async send => {
     const own = current;
@@ -52,6 +56,7 @@ export function ask(prompt: Prompt): void {
       await checkObjects?.();
       if (await send(() => prompt.submit()) !== STAY_OPEN && current === own) closeDialog();
     } catch (failure) {
+      preview.noteFailure();
       if (current !== own) toastFailure(failure);
       else if (hasControl(failure, submit) || !prompt.mark?.(failure)) error = failure;
     }
@@ -61,7 +66,7 @@ export function ask(prompt: Prompt): void {
   // A double click must not confirm a warning that its first click has brought up.
   const onclick = (event: MouseEvent): unknown => event.detail > 1 && event.preventDefault();
   openDialog(prompt.title, () => h('form', { onsubmit },
-    h('h2', {}, prompt.title), prompt.body(), error !== undefined && failureView(error, submit),
+    h('h2', {}, prompt.title), withUnseenErrors(prompt.body), !isBusy && preview.view(prompt.request?.()), error !== undefined && failureView(error, submit),
     h('div.actions', {}, button('Cancel', closeDialog),
       h('button', { class: prompt.isDestructive ? 'danger' : 'primary', disabled: isBusy, onclick },
         typeof prompt.confirm === 'string' ? prompt.confirm : prompt.confirm()))));

@@ -117,7 +117,7 @@ export function redraw(): void {
   });
 }
 
-export function render(root: Element, view: () => Child): void {
+export function render(root: Element, view: () => Child, afterwards = (): void => {}): void {
   let shown = NO_CHILDREN;
   draw = () => {
     const next = collect([view()], '', new Map());
@@ -126,6 +126,7 @@ export function render(root: Element, view: () => Child): void {
     const due = mounts;
     mounts = [];
     for (const mount of due) mount();
+    afterwards();
   };
   redraw();
 }

@@ -3,21 +3,22 @@
 // the revision that the user saw.
 import { ApiError, call, messageOf, path, send } from './api';
 import { toast } from './dialog';
-import { fromDraft, isEqual, KEPT, singletonName, toDraft, toYaml, valueAt } from './document';
+import { fromDraft, isEqual, itemsOf, KEPT, mapValues, singletonName, toDraft, toYaml, valueAt } from './document';
 import { Child, h, redraw, VNode } from './dom';
 import { failureView, hasControl, Repeat, Send } from './failure';
 import { Fault, locate } from './fault';
 import { words } from './format';
-import { formView, labelled, Slot, VM_MAIN_FIELDS } from './form';
+import { formView, labelled, mapping, Slot, VM_MAIN_FIELDS } from './form';
 import { merge } from './merge';
 import { checkIdentity } from './namesake';
 import { effectsView, unseenWarnings } from './outcome';
-import { namesOf } from './query';
+import { namesOf, resources } from './query';
 import { go, listOf, pageOf } from './route';
-import { invalidate, obstacle, presetDiskSize, state } from './state';
-import { Change, Changes, Doc, Kind, Plan, Resource } from './types';
-import { badge, button, changeButton, empty, note, segmented } from './widgets';
+import { invalidate, kindNamed, obstacle, presetDiskSize, state } from './state';
+import { Change, Changes, Doc, Json, Kind, Plan, Resource } from './types';
+import { button, changeButton, empty, note, plainBadge, segmented } from './widgets';
 
+const SET_LABEL = 'vm-set';
 const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start',
   'first boot': 'at the first boot only' };
 
@@ -26,7 +27,7 @@ function presetVm(): Doc {
 }
 
 /** Optional refinements. A kind without them gets all its fields, in the schema's order. */
-const LAYOUTS: Record<string, { main(): string[]; initial?(): Doc; refersTo?: Record<string, string> }> = {
+const LAYOUTS: Record<string, { main(): string[]; initial?(preset: string): Doc; refersTo?: Record<string, string> }> = {
   vm: {
     main: () => ['name', ...namesOf('project').length > 1 ? ['project'] : [], ...VM_MAIN_FIELDS],
     initial: presetVm,
@@ -34,6 +35,10 @@ const LAYOUTS: Record<string, { main(): string[]; initial?(): Doc; refersTo?: Re
   'vm-set': {
     main: () => ['name', 'count', 'description', 'template'],
     initial: () => ({ template: presetVm() }),
+  },
+  'load-balancer': {
+    main: () => ['name', 'address', 'description', 'match-labels', 'ports', 'backend-network', 'check'],
+    initial: set => ({ ports: [{}], ...set && { 'match-labels': { [SET_LABEL]: set } } }),
   },
   network: {
     main: () => ['name', 'description', 'managed', 'subnet', 'uplink', 'bridge', 'vlan'],
@@ -50,21 +55,38 @@ const LAYOUTS: Record<string, { main(): string[]; initial?(): Doc; refersTo?: Re
   },
 };
 
+/** Offers the VM sets, whose members have a label with the set's name. */
+function backendsField(slot: Slot): Child {
+  const labels = (slot.value ?? {}) as Doc, sets = namesOf('vm-set'), schema = { title: 'VM set', description: 'send the traffic to its members' };
+  const choose = (set: string): void => slot.set(mapValues({ ...labels, [SET_LABEL]: set || undefined }, value => value));
+  return h('div.full.fields', {},
+    sets.length > 0 && labelled({ ...slot, path: 'set', schema, isRequired: false }, h('select', {
+      id: 'field-set', name: 'set', value: labels[SET_LABEL] ?? '', onchange: event => choose(event.target.value),
+    }, h('option', { value: '' }, 'None'), sets.map(set => h('option', { key: set, value: set }, set)))),
+    mapping(slot));
+}
+
+/** The server writes a list item or a group as in YAML, on one line. */
+function valueText(text: string): string {
+  return /^[[{].*[\]}]$/s.test(text) ? text.replace(/(, )?\bslot: \d+/g, '').replace(/}, {/g, '; ').replace(/^[[{]+|[\]}]+$/g, '')
+    .replace(/(^|[,;] |{)([a-z-]+): /g, (_, before: string, key: string) => `${before}${words(key)} `) || 'none' : text;
+}
+
 function diffView(change: Change): Child {
   const fields = change.fields ?? [];
   return fields.length > 0 && h('div.scroll', {}, h('table.diff', {},
     h('thead', {}, h('tr', {}, ['Field', 'Current', 'New', 'Takes effect'].map(name => h('th', { scope: 'col' }, name)))),
     h('tbody', {}, fields.map(({ field, from, to, counts }) => h('tr', {},
       h('td', {}, h('code', {}, field)),
-      h('td.text', {}, from !== null && h('del', {}, from)),
-      h('td.text', {}, to !== null && h('ins', {}, to)),
+      h('td.text', {}, from !== null && h('del', {}, valueText(from))),
+      h('td.text', {}, to !== null && h('ins', {}, valueText(to))),
       h('td', {}, field.startsWith('template.') ? 'in new members' : TAKES_EFFECT[counts] ?? counts))))));
 }
 
 export function changeView(change: Change): VNode {
   const verb = { create: 'Create', update: 'Update', none: 'No changes to' }[change.action];
   return h('div.change', {},
-    h('h3', {}, badge(change.action === 'none' ? 'off' : 'good', `${verb} ${words(change.kind)} ${change.name}`)),
+    h('h3', {}, plainBadge(change.action === 'none' ? 'off' : 'good', `${verb} ${words(change.kind)} ${change.name}`)),
     diffView(change),
     !!change.networks?.length && h('p', {}, `The VM gets a NIC in ${change.networks.join(', ')}.`),
     change.taken?.map(({ disk, volume, firmware }) => note('warn', firmware
@@ -178,6 +200,7 @@ export class Editor {
   /** The text of cloud-init files, by the path that the draft gives them. */
   private files: Record<string, string> = {};
   private isSaved = false;
+  private suggested: Json;
   private conflicts: string[] = [];
   private readonly review: Review = new Review({
     content: () => JSON.stringify([this.mode === 'yaml' ? this.yaml : this.draft, this.files, this.stored?.etag]),
@@ -188,8 +211,8 @@ export class Editor {
   });
 
   /** Without a name, creates an object. */
-  constructor(private readonly kind: Kind, private readonly name?: string) {
-    this.base = { kind: kind.kind, name: singletonName(kind) ?? '', ...LAYOUTS[kind.kind]?.initial?.() };
+  constructor(private readonly kind: Kind, private readonly name?: string, preset = '') {
+    this.base = { kind: kind.kind, name: singletonName(kind) ?? '', ...LAYOUTS[kind.kind]?.initial?.(preset) };
     this.draft = toDraft(this.base) as Doc;
     if (name) this.load(false).catch(error => this.loadError = messageOf(error)).finally(redraw);
   }
@@ -288,6 +311,16 @@ export class Editor {
         button('Discard my edits', () => this.resolveConflict(false))));
   }
 
+  /** A new load balancer reaches a set's members in the network of their first NIC, unless the user has chosen one. */
+  private suggestBackendNetwork(): void {
+    const sets = kindNamed('vm-set'), set = this.kind.kind === 'load-balancer' && !this.name && valueAt(this.draft, `match-labels.${SET_LABEL}`);
+    const nics = itemsOf(set && sets && resources(sets).data?.find(({ name }) => name === set)?.spec || {}, 'template.networks').map(nic => nic.network);
+    const network = nics.includes(this.draft.network ?? 'lan') ? undefined : nics[0];
+    if (network === this.suggested) return;
+    if (this.draft['backend-network'] === this.suggested) this.draft['backend-network'] = network;
+    this.suggested = network;
+  }
+
   /** A resource file names a path here. A browser has no such file, so the form takes its text. */
   private fileField(slot: Slot): VNode {
     const description = `the text of the ${slot.name}${slot.value === KEPT ? '; the stored text is not shown' : ''}`;
@@ -317,9 +350,10 @@ export class Editor {
     const file = (slot: Slot): Child => this.fileField(slot), boot = (slot: Slot): Child => this.bootField(slot);
     const custom = {
       'cloud-init.user-data': file, 'cloud-init.meta-data': file, 'boot.kernel': boot, 'boot.initrd': boot,
-      ...singletonName(this.kind) && { name: () => null },
+      ...singletonName(this.kind) && { name: () => null }, ...this.kind.kind === 'load-balancer' && { 'match-labels': backendsField },
     };
     const layout = LAYOUTS[this.kind.kind];
+    this.suggestBackendNetwork();
     return this.review.view([
       segmented('Editor', [['form', 'Form'], ['yaml', 'YAML']], this.mode, mode => this.switchTo(mode as 'form' | 'yaml')),
       this.mode === 'yaml' ? yamlInput(this.yaml, text => this.yaml = text)

@@ -38,7 +38,7 @@ export function hasControl(error: unknown, repeat?: Repeat): boolean {
 /** The text and the button of an error. With `repeat`, it can ask for the user's consent. */
 export function failureParts(error: unknown, repeat?: Repeat): Child {
   const control = controlFor(error, repeat);
-  return control ? [withCode(errorText((error as ApiError).withoutAdvice())), h('div.actions', {}, control)] : errorText(error);
+  return control ? [withCode(errorText((error as ApiError).withoutAdvice())), h('div.actions', {}, control)] : withCode(errorText(error));
 }
 
 export function failureView(error: unknown, repeat?: Repeat): Child {

@@ -2,7 +2,7 @@
 // Finds the field that an error is about.
 import { ApiError, fieldOf, messageOf } from './api';
 import { fieldsOf, fullForm, isDoc, isEqual, valueAt } from './document';
-import { capitalize, words } from './format';
+import { capitalize } from './format';
 import { Doc, Json, Schema } from './types';
 
 export interface Fault { path: string; text: string }
@@ -26,25 +26,15 @@ function pathsAt(field: string, all: string[]): string[] {
   return named.length > 0 || !field.includes('.') ? named : pathsAt(field.slice(field.indexOf('.') + 1), all);
 }
 
-/**
- * Where the error has no field, as for the parameters of a method, or only a whole group, the words of its message choose among
- * the fields that differ from `base` or are missing. Undefined if several fit equally well.
- */
+/** The field that the error names. If it names a group, that is its only field that differs from `base`. */
 export function locate(error: unknown, draft: Doc, base: Doc, schema: Schema): Fault | undefined {
-  if (error instanceof ApiError && ![400, 404, 409, 500].includes(error.status)) return undefined;
-  const text = errorText(error), all = leafPaths(draft, schema, []), named = pathsAt(fieldOf(error), all);
-  const isEdited = (path: string): boolean => !isEqual(valueAt(draft, path), valueAt(base, path));
-  const [only, other] = named.length > 1 ? named.filter(isEdited) : named;
-  if (only && !other) return { path: only, text };
-  const message = ` ${words(text).toLowerCase().replace(/\W+/g, ' ')} `;
-  const position = (phrase: string): number => message.indexOf(` ${words(phrase).toLowerCase().replace(/\W+/g, ' ')} `);
-  const score = (path: string): number => {
-    const names = path.split('.').filter(name => !/^\d+$/.test(name)), name = names.pop() ?? '';
-    const at = Math.max(position(name), position(name.replace(/s$/, '')));
-    const isDemanded = !valueAt(draft, path) && [`key ${name}`, `requires a ${name}`, `${name} is required`].some(phrase => position(phrase) >= 0);
-    if (at < 0 || !(isEdited(path) || isDemanded)) return 0;
-    return 2 * Number(isDemanded) + names.filter(parent => position(parent) >= 0 || position(parent.slice(0, -1)) >= 0).length + 1 / (2 + at);
-  };
-  const [best, next] = (named.length > 0 ? named : all).map(path => ({ path, score: score(path) })).sort((a, b) => b.score - a.score);
-  return best && best.score > (next?.score ?? 0) ? { path: best.path, text } : undefined;
+  if (!(error instanceof ApiError) || ![400, 404, 409, 500].includes(error.status)) return undefined;
+  const named = pathsAt(faultyField(error), leafPaths(draft, schema, []));
+  const [only, other] = named.length > 1 ? named.filter(path => !isEqual(valueAt(draft, path), valueAt(base, path))) : named;
+  return only && !other ? { path: only, text: errorText(error) } : undefined;
+}
+
+/** An object that already exists is at odds with the name. */
+export function faultyField(error: unknown): string {
+  return fieldOf(error) || (error instanceof ApiError && error.symbol === 'exists' ? 'name' : '');
 }

@@ -5,7 +5,7 @@ import { Context, isRelevant } from './applies';
 import { fieldsOf, fromDraft, fullForm, isDoc, isEmptyValue, KEPT } from './document';
 import { Child, h, Props, VNode } from './dom';
 import { Fault } from './fault';
-import { capitalize, title, words } from './format';
+import { capitalize, moment, title, words } from './format';
 import { imagesFor } from './images';
 import { namesOf } from './query';
 import { Doc, Json, Schema } from './types';
@@ -40,6 +40,8 @@ export interface Slot {
 export const VM_MAIN_FIELDS = ['description', 'vcpus', 'memory', 'disks', 'cdrom', 'networks', 'login', 'labels'];
 
 const addedItems = new WeakSet<Doc>();
+/** The fields of a mapping that the user has edited. */
+const typedFields = new WeakMap<Doc, Set<string>>();
 /** Rows of a mapping while it is edited: their keys may be blank or equal. */
 const mappingRows = new WeakMap<Doc, [string, string][]>();
 
@@ -60,7 +62,7 @@ function select(slot: Slot, props: Props, options: [string, Json][]): VNode {
   }
   return h('select', {
     ...props, value: String(chosen ?? ''), onchange: event => slot.set(all.find(o => String(o[1] ?? '') === event.target.value)?.[1]),
-  }, all.map(([text, option]) => h('option', { key: text, value: String(option ?? '') }, text)));
+  }, all.map(([text, option]) => h('option', { key: String(option), value: String(option ?? '') }, text)));
 }
 
 function placeholder({ name, schema, value }: Slot): string {
@@ -105,7 +107,7 @@ function control(slot: Slot, form: Form, extra: Props = {}): VNode {
   const props = { ...attributes(slot, form), ...extra };
   const target = schema['x-kedge-refers-to'] ?? form.refersTo?.[slot.name] ?? (slot.name === 'network' ? slot.name : ''); // NICs lack the annotation
   const choices = schema.enum ?? (target ? choicesOf(target, slot) : undefined);
-  const choice = choices && select(slot, props, choices.map(name => [name, name]));
+  const choice = choices && select(slot, props, choices.map(name => [schema.format === 'date-time' ? moment(name) : name, name]));
   if (choice) return target === 'secret' ? secretControl(slot, choice) : choice;
   if (schema.type !== 'boolean') return textControl(slot, props, form);
   if (schema['x-kedge-computed']) return select(slot, props, [['Yes', true], ['No', false]]);
@@ -138,10 +140,14 @@ function labelOf({ schema, name }: Slot): string {
   return schema.title ?? title(name);
 }
 
+function requiredMark({ isRequired }: Slot): Child {
+  return isRequired && h('span.required', { 'aria-hidden': 'true' }, ' *');
+}
+
 export function labelled(slot: Slot, input: VNode): VNode {
   const { type } = input.props;
   return h('div.field', { class: type === 'checkbox' ? 'check' : input.selector === 'textarea' && 'full' },
-    h('label', { for: `field-${slot.path}` }, labelOf(slot), slot.isRequired && h('span.required', { 'aria-hidden': 'true' }, ' *')),
+    h('label', { for: `field-${slot.path}` }, labelOf(slot), requiredMark(slot)),
     input, faultView(slot), help(slot));
 }
 
@@ -151,11 +157,11 @@ function removeButton(what: string, remove: () => void): VNode {
 
 function fieldset(slot: Slot, rows: Child[], limit: number | undefined, add: () => void): VNode {
   const noun = words(slot.name);
-  return h('fieldset.full', { name: slot.path }, h('legend', {}, labelOf(slot)), help(slot), rows, faultView(slot),
+  return h('fieldset.full', { name: slot.path }, h('legend', {}, labelOf(slot), requiredMark(slot)), help(slot), rows, faultView(slot),
     rows.length < (limit ?? Infinity) && button('Add', add, { class: 'small', 'aria-label': `Add to ${noun}` }));
 }
 
-function mapping(slot: Slot): VNode {
+export function mapping(slot: Slot): VNode {
   const doc = isDoc(slot.value) ? slot.value : {};
   const rows = mappingRows.get(doc) ?? Object.entries(doc).map(([key, value]): [string, string] => [key, String(value)]);
   const store = (next: [string, string][]): void => {
@@ -176,9 +182,11 @@ function mapping(slot: Slot): VNode {
   slot.schema.maxProperties, () => store([...rows, ['', '']]));
 }
 
-/** The values that a new value of the field `name` makes obsolete: a NIC's addresses belong to its network, and a VM's size is a preset. */
-function obsoletedBy(name: string, { properties = {} }: Schema): Doc {
-  if (name === 'network' && properties.mac) return { address: undefined, prefix: undefined, gateway: undefined, dns: undefined, search: undefined };
+/** The values that a new value of the field `name` makes obsolete: a NIC's stored addresses belong to its network, and a VM's size is a preset. */
+function obsoletedBy(name: string, { properties = {} }: Schema, typed: Set<string>): Doc {
+  if (name === 'network' && properties.mac) {
+    return Object.fromEntries(['address', 'prefix', 'gateway', 'dns', 'search'].filter(other => !typed.has(other)).map(other => [other, undefined]));
+  }
   if (['vcpus', 'memory'].includes(name) && properties.size) return { size: undefined };
   return name === 'size' && properties.vcpus ? { vcpus: undefined, memory: undefined } : {};
 }
@@ -188,7 +196,11 @@ function slotsOf(parent: Slot): Slot[] {
   return fieldsOf(parent.schema).map(([name, schema]): Slot => ({
     name, schema, path: parent.path ? `${parent.path}.${name}` : name, value: doc[name], fault, context,
     isRequired: !!parent.schema.required?.includes(name),
-    set: value => parent.set(Object.assign(doc, obsoletedBy(name, parent.schema), { [name]: value })),
+    set: value => {
+      const typed = typedFields.get(doc) ?? new Set();
+      typedFields.set(doc, typed.add(name));
+      parent.set(Object.assign(doc, obsoletedBy(name, parent.schema, typed), { [name]: value }));
+    },
   })).filter(({ path, schema }) => !context || `${fault?.path}.`.startsWith(`${path}.`) || isRelevant(context, path, schema, doc));
 }
 

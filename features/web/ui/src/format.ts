@@ -66,11 +66,16 @@ export function age(time: string): string {
 
 /** Local time, with the date unless it is today. */
 export function moment(time: string | number): string {
-  const date = new Date(time);
-  if (isNaN(date.getTime())) return '';
+  const then = new Date(time);
+  if (isNaN(then.getTime())) return '';
   const now = new Date();
-  if (date.toDateString() === now.toDateString()) return clockFormat.format(date);
-  return `${(date.getFullYear() === now.getFullYear() ? dateFormat : yearFormat).format(date)}, ${clockFormat.format(date)}`;
+  if (then.toDateString() === now.toDateString()) return clockFormat.format(then);
+  return `${(then.getFullYear() === now.getFullYear() ? dateFormat : yearFormat).format(then)}, ${clockFormat.format(then)}`;
+}
+
+/** The local date. */
+export function date(time: string): string {
+  return yearFormat.format(new Date(time));
 }
 
 /** Replaces the UTC timestamps in a message of the server. */

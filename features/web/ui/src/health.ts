@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the status means: states with their tone, and alerts with their remedies.
 import { Child, h, VNode } from './dom';
-import { age, count, groupBy, withLocalTimes, withoutHint } from './format';
+import { age, count, groupBy, withoutHint } from './format';
 import { remedyView } from './remedies';
 import { collectionOf, href, pageOf } from './route';
 import { silenceButton, silenceNote } from './silences';
-import { state } from './state';
+import { canRead, kindNamed, state } from './state';
 import { Alert, ClusterNode, Status, Vm, Volume } from './types';
 import { lastLines } from './vm/guest_metrics';
-import { badge, soft, Tone, withCode } from './widgets';
+import { badge, lastKnown, soft, Tone, withCode } from './widgets';
 
 export type State = [Tone, string];
 
@@ -21,6 +21,15 @@ const ALERTS_FOLDED = 3;
 
 export function stateBadge([tone, text]: State): VNode {
   return badge(tone, text);
+}
+
+/** For what a node has reported. It is only the last known state while the node cannot respond. */
+export function nodeBadge(name: string | null, tone: Tone, text: Child): VNode {
+  return lastKnown(isSilent(name), () => badge(tone, text));
+}
+
+export function isSilent(name: string | null): boolean {
+  return !!state.status?.nodes.some(node => node.name === name && isOff(node));
 }
 
 /** Orders lists so that problems come first. */
@@ -69,7 +78,7 @@ export function volumeState(volume: Volume, status: Status): State {
   if (!status.quorum) return ['off', 'unknown'];
   if (volume.filling) return ['busy', 'initializing'];
   if (volume.restoring && !volume.problem) return ['busy', 'restoring'];
-  if (inSync >= volume.replicas_wanted && !volume.problem) return ['good', text];
+  if (inSync >= volume.replicas_wanted && !volume.problem) return [inSync - away < volume.replicas_wanted ? 'warn' : 'good', text];
   const alert = status.alerts.find(a => a.object === volume.name && /^(volume|replicas?|export)-/.test(a.code));
   return [!alert ? 'busy' : alert.severity === 'critical' ? 'bad' : 'warn', text];
 }
@@ -81,6 +90,7 @@ export function clusterState(status: Status): State {
   if (!status.quorum) return ['bad', 'No quorum'];
   const silent = silentGuests(status), [first] = silent;
   if (status.alerts.length === 0 && first) return ['busy', silent.length > 1 ? `${silent.length} guests are not up yet` : `${first.name} is ${vmState(first, status)[1]}`];
+  if (status.alerts.length === 0 && status.failover === 'no' && status.nodes.length > 1) return ['warn', 'No failover'];
   if (status.alerts.length === 0) return ['good', 'The cluster is healthy'];
   if (down.length > 0) {
     return [critical ? 'bad' : 'warn', down.length === 1 ? `Node ${down[0]?.name} is down` : `${down.length} nodes are down`];
@@ -89,13 +99,15 @@ export function clusterState(status: Status): State {
 }
 
 /** The kind of the alert's object. Codes without a known prefix are about nodes. */
-export function kindOf({ code, object }: Alert, status: Status): string | undefined {
+export function kindOf({ code, object }: Pick<Alert, 'code' | 'object'>, status: Status): string | undefined {
   const prefixes: Record<string, string> = {
     replica: 'volume', replicas: 'volume', export: 'volume', job: 'job', import: 'ova-import', metrics: 'metrics-target', placement: 'vm', qos: 'vm',
     backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm', nic: 'vm',
+    isolation: 'vm', patch: 'patch-plan', token: 'user-token', account: 'user',
   };
   const [named] = state.kinds.map(({ kind }) => kind).filter(kind => code.startsWith(`${kind}-`)).sort((a, b) => b.length - a.length);
-  if (PLAN_ALERTS.includes(code) || code === 'disk-not-released') return 'vm';
+  if (PLAN_ALERTS.includes(code) || ['disk-not-released', 'disk-cannot-grow'].includes(code)) return 'vm';
+  if (code === 'pool-move-blocked') return 'volume';
   if (code.startsWith('restore-')) return status.vms.some(vm => vm.name === object) ? 'vm' : 'volume';
   return named ?? prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);
 }
@@ -114,15 +126,20 @@ function pageOfAlert({ code, object }: Alert, kind: string, status: Status): str
   return status.vms.some(vm => vm.name === object) ? pageOf(kind, object, 'backups') : href('repositories', status.id, object);
 }
 
+function mayOpen(kind: string): boolean {
+  const registered = kindNamed(kind);
+  return !registered || canRead(registered);
+}
+
 function alertView(alert: Alert, status: Status, hasLink: boolean, consequences: Alert[] = []): VNode {
   const kind = kindOf(alert, status);
   return h('li.alert', { key: alert.code + alert.object, class: alert.severity, 'data-code': alert.code },
     h('p', {}, badge(alert.severity === 'critical' ? 'bad' : 'warn', h('span.hidden', {}, `${alert.severity}: `)),
-      h('strong', {}, withCode(withLocalTimes(alert.text))),
+      h('strong', {}, withCode(alert.text)),
       alert.since && !alert.text.includes(' since ') && soft(` · for ${age(alert.since)}`)),
     alert.code === 'vm-not-responding' && lastLines(alert.object),
     silenceNote(alert),
-    remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink, silenceButton(alert, kind)),
+    remedyView(alert, status, hasLink && !!kind && !!alert.object && mayOpen(kind) && pageOfAlert(alert, kind, status), silenceButton(alert)),
     consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, consequences[0]?.symptom_of ? 'symptom' : 'consequence')),
       h('ul', {}, consequences.map(other => alertView(other, status, hasLink)))));
 }

@@ -6,11 +6,12 @@ import { rpc } from './api';
 import { chartRange, rangeButtons, rangeForm, selectRange } from './chart-range';
 import { Child, h, Props, VNode } from './dom';
 import { groupBy, sum, title } from './format';
+import { isSilent } from './health';
 import { formatOf, outlines, plot, scaleOf, timeTicks } from './plot';
 import { Query, query, resource } from './query';
 import { kindNamed, state } from './state';
 import { Doc, HistorySeries, MetricsHistory } from './types';
-import { card, changeButton, empty, loaded, soft } from './widgets';
+import { card, changeButton, empty, isEvident, lastKnown, loaded, soft } from './widgets';
 
 /** Series that share a chart have the same name without this. */
 const PART = /_(read|write|receive|transmit)$|^guest_|^(cpu|disk)_(?=wait|throttled)/;
@@ -93,7 +94,7 @@ function chart(kind: string, group: string, series: HistorySeries[], history: Me
   const at = pointer === undefined ? undefined : Math.round(pointer * width);
   const timeAt = (i: number): number => (history.start + i * history.step_sec) * 1000;
   const rule = (style: string, x: number): Child => x >= 0 && x <= width && h(`line.${style}`, { x1: x, x2: x, y1: 0, y2: 100 });
-  const latest = chartRange().end ? undefined : known(series[0]?.values.slice(-3) ?? []).pop();
+  const latest = chartRange().end || !isEvident() ? undefined : known(series[0]?.values.slice(-3) ?? []).pop();
   return h('figure.chart', { key: group, 'data-chart': group },
     h('figcaption', {}, h('b', {}, heading, disk && soft(` ${disk}`)), at !== undefined ? soft(timeFormat.format(timeAt(at)))
       : series.length === 1 && !series[0]?.peaks && latest !== undefined && soft(`now ${formatOf(unit)(latest)}`)),
@@ -147,7 +148,8 @@ function diskCharts(vm: string, marks: number[]): Child {
 }
 
 export function historyCard(kind: string, name: string, marks: string[]): VNode {
-  return card('Usage', rangeButtons(), rangeForm(), loaded(historyOf(kind, name), data => {
+  const isDead = kind === 'node' ? isSilent(name) : kind === 'vm' && !state.status?.vms.some(vm => vm.name === name && vm.state === 'running');
+  return card('Usage', rangeButtons(), rangeForm(), lastKnown(isDead, () => loaded(historyOf(kind, name), data => {
     const measured = measuredIn(data).filter(one => kind !== 'vm' || one.name !== 'up'), groups = groupBy(measured, one => one.name.replace(PART, ''));
     if (groups.size === 0) return empty('No samples in this time range yet.');
     return [
@@ -157,5 +159,5 @@ export function historyCard(kind: string, name: string, marks: string[]): VNode 
       h('p.help', {}, 'Drag across a chart to zoom in.', measured[0]?.peaks && ' Lines are averages. The band above a line reaches up to the busiest minute.'),
       kind === 'vm' && groups.get('memory')?.length === 1 && data.series.some(one => one.name === 'guest_memory') && balloonOffer(name),
     ];
-  }));
+  })));
 }

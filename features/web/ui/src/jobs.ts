@@ -2,6 +2,7 @@
 // Background jobs: starting one, waiting for it, and showing its progress.
 import { actionButtons } from './actions';
 import { ApiError, messageOf, rpc } from './api';
+import { subjectName } from './backup/data';
 import { toast } from './dialog';
 import { Child, h, VNode } from './dom';
 import { bytes, capitalize, duration, percent, title, withLocalTimes } from './format';
@@ -11,6 +12,9 @@ import { Doc, Job, JobMethod, Task } from './types';
 import { badge, link, meter, soft, time, Tone, withCode } from './widgets';
 
 const POLL_MIN_MS = 250, POLL_MAX_MS = 2000;
+const FIRST_PROGRESS_MS = 8000;
+/** Only the job can read the repository, and so find that a name is taken. */
+const CHECKED_BY_JOB: JobMethod[] = ['backup.run', 'backup.clone', 'backup.restore'];
 const TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelled: 'off' };
 const TITLES: Record<string, string> = {
   'backup-snapshot': 'Snapshot', 'backup-verify': 'Verification', 'backup-prune': 'Pruning', 'backup-forget': 'Deletion',
@@ -37,9 +41,24 @@ async function endOf(id: string): Promise<Job> {
   }
 }
 
+/** Rejects if the job fails before it has done anything. It is then cancelled, so that it leaves no alert. */
+async function awaitFirstProgress(id: string): Promise<void> {
+  for (const end = Date.now() + FIRST_PROGRESS_MS; Date.now() < end;) {
+    await new Promise(resolve => setTimeout(resolve, POLL_MIN_MS));
+    const job = (await rpc('job.show', { name: id }).catch(() => undefined))?.job;
+    if (job?.state === 'failed' && !job.done_bytes) {
+      await rpc('job.cancel', { name: id }).catch(() => {}); // it stays listed under Tasks
+      throw new Error(capitalize(job.error ?? 'the job has failed'));
+    }
+    if (!job || !isActive(job) || job.done_bytes || job.waiting || job.error) return;
+  }
+}
+
 /** Resolves once the job exists. Its outcome is reported on whichever page is shown by then. */
 export async function runJob(what: string, method: JobMethod, parameters: Doc): Promise<void> {
-  watchJob(what, (await rpc(method, parameters)).id ?? '');
+  const { id = '' } = await rpc(method, parameters);
+  if (CHECKED_BY_JOB.includes(method)) await awaitFirstProgress(id);
+  watchJob(what, id);
 }
 
 export function watchJob(what: string, id: string): void {
@@ -63,7 +82,7 @@ export function jobTitle({ kind }: Task): string {
 
 export function jobName(job: Task): Child {
   const isVm = state.status?.vms.some(vm => vm.name === job.object);
-  return [jobTitle(job), ' ', h('b', {}, isVm ? link('vm', job.object) : job.object)];
+  return [jobTitle(job), ' ', h('b', {}, isVm ? link('vm', job.object) : subjectName({ vm: job.object }))];
 }
 
 export function jobBadge(job: Task): VNode {

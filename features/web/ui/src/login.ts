@@ -58,7 +58,7 @@ export function redeemLink(): boolean {
   logIn({ code }).catch(async (failure: unknown) => {
     const isRefused = failure instanceof ApiError && failure.status === 401;
     await resume(); // a session from an earlier link may still be valid
-    if (!state.session) error = isRefused ? 'This link has expired or was already used.' : capitalize(messageOf(failure));
+    if (!state.session) error = isRefused ? 'This link has expired or was already used, or another node has issued it. A link works only on the node that it names.' : capitalize(messageOf(failure));
   }).finally(redraw);
   return true;
 }

@@ -13,7 +13,9 @@ import { Page, segmentsOf } from './route';
 import { openSearch } from './search';
 import { connectingView, documentTitle, shell } from './shell';
 import { hasOnlyConsoles, resume, state } from './state';
+import { fitTables } from './table';
 import { requiredEnrolmentView } from './two-factor';
+import { withUnseenErrors } from './widgets';
 import { hasOpenWizard, wizardsView } from './wizards';
 
 let address = '';
@@ -63,7 +65,7 @@ function view(): Child {
   document.title = documentTitle(page.title, status);
   const [segment = '', name] = segmentsOf(address);
   if (page.isBare) return [h('main.bare', { key: String(pagesOpened) }, page.view(status)), overlays()];
-  const content = h('div', { key: String(pagesOpened) }, !name && sectionTabs(segment), page.view(status));
+  const content = h('div', { key: String(pagesOpened) }, !name && sectionTabs(segment), withUnseenErrors(() => page?.view(status)));
   return [shell(segment, status, session, content), wizardsView(), overlays()];
 }
 
@@ -82,6 +84,7 @@ function navigate(): void {
 }
 
 addEventListener('hashchange', navigate);
+addEventListener('resize', fitTables);
 document.addEventListener('visibilitychange', redraw);
 addEventListener('beforeunload', event => {
   if (!isReloading && (uploads.size > 0 || hasOpenWizard() || page?.isDirty?.())) event.preventDefault();
@@ -97,4 +100,4 @@ setTheme();
 reportActivity();
 if (!redeemLink() && !finishProviderLogin()) void resume();
 address = location.hash;
-render(document.body, view);
+render(document.body, view, fitTables);

@@ -4,23 +4,16 @@ import { messageOf, rpc } from './api';
 import { toast } from './dialog';
 import { Child, h } from './dom';
 import { capitalize, duration } from './format';
-import { effectsView } from './outcome';
 import { askFor } from './prompt';
 import { query, Query, read } from './query';
 import { hasRole, invalidate, state } from './state';
-import { ClusterNode, Doc, NodeRemoval, Previewable } from './types';
+import { ClusterNode, NodeRemoval } from './types';
 import { card, changeButton, facts, loaded, note, soft, withCode } from './widgets';
 
 const STEPS = { copy: 'Copying its data', drain: 'Draining', 'hand-over': 'Handing over', remove: 'The node is empty' };
 
-export function removal(name: string): Query<NodeRemoval> {
+function removal(name: string): Query<NodeRemoval> {
   return query(`node.removal ${name}`, 1500, () => read('node.removal', { name }));
-}
-
-/** What the server predicts for a request, or why it would refuse that. */
-export function forecastView(method: Previewable, params: Doc): Child {
-  const key = `dry_run.${method} ${JSON.stringify(params)}`;
-  return loaded(query(key, 2000, () => rpc(`dry_run.${method}`, params)), plan => effectsView(plan));
 }
 
 function remove(name: string, isStart: boolean): void {
@@ -30,9 +23,8 @@ function remove(name: string, isStart: boolean): void {
       h('p', {}, 'The cluster copies the node’s data to other nodes, drains it, and removes it permanently. Until then, you can cancel. ',
         'It keeps the CA’s key and copies of disks until you run ', h('code', {}, 'kedge node reset'), ' on it.'),
       name === state.session?.node && note('warn', 'This node serves the page. Afterwards, log in on another one.'),
-      forecastView('node.evacuate', { name, remove: true }),
     ],
-    submit: () => rpc('node.evacuate', { name, remove: true }).then(invalidate),
+    request: () => ['node.evacuate', { name, remove: true }],
   });
 }
 
@@ -61,7 +53,7 @@ function changeTiming(current: string): void {
       ? 'With wan, a witness can be behind a slow link, but a failover begins only after about 20 s. '
       : 'With lan, a failover begins within seconds, but all nodes and witnesses need fast links. ', 'Running VMs are not interrupted.'),
     fields: () => ({ profile: { enum: ['lan', 'wan'], default: current } }),
-    submit: values => rpc('timing.set', values).then(invalidate),
+    request: values => ['timing.set', values],
   });
 }
 

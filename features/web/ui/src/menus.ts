@@ -2,6 +2,7 @@
 // The menus of the top bar: Create, and the account.
 import { canWrite } from './actions';
 import { messageOf, site } from './api';
+import { canRecallChecklist, recallChecklist } from './checklist';
 import { toast } from './dialog';
 import { Child, h, VNode } from './dom';
 import { dropdown } from './dropdown';
@@ -30,6 +31,6 @@ export function accountMenu({ user, role, node }: Session): VNode {
   return dropdown('account', [icon('users'), h('b.label', {}, user)], 'plain', () => [
     h('p.soft', {}, `${user}: ${role} ${site ? `at ${site}` : `on ${node}`}`),
     segmented('Theme', [['auto', 'Auto'], ['light', 'Light'], ['dark', 'Dark']], document.documentElement.dataset.theme, setTheme),
-    h('hr'), taskButton('change-password'), twoFactorButton(), button('Log out', () => logOut().catch(error => toast(messageOf(error), true))),
+    h('hr'), canRecallChecklist() && button('Show first steps', recallChecklist), taskButton('change-password'), twoFactorButton(), button('Log out', () => logOut().catch(error => toast(messageOf(error), true))),
   ]);
 }

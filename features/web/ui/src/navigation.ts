@@ -67,7 +67,7 @@ export function pagesOf({ tabs }: Section): Entry[] {
   return tabs.flatMap(tab => tab.pages);
 }
 
-function isOffered([segment]: Entry): boolean {
+export function isOffered(segment: string): boolean {
   const kind = state.kinds.find(candidate => candidate.path === segment);
   if (['access', 'audit', 'certificates'].includes(segment)) return hasRole('auditor');
   if (segment === 'power') return hasRole('admin');
@@ -79,7 +79,7 @@ function isOffered([segment]: Entry): boolean {
 /** What the user may open. A kind that is not listed above appears under Settings, Cluster. */
 export function sections(): Section[] {
   const others = state.kinds.filter(kind => !LISTED.has(kind.path)).map((kind): Entry => [kind.path, title(kind.kind)]);
-  const offered = ({ label, pages }: Tab): Tab => ({ label, pages: [...pages, ...label === 'Cluster' ? others : []].filter(isOffered) });
+  const offered = ({ label, pages }: Tab): Tab => ({ label, pages: [...pages, ...label === 'Cluster' ? others : []].filter(([segment]) => isOffered(segment)) });
   return SECTIONS.map(all => ({ ...all, tabs: all.tabs.map(offered).filter(tab => tab.pages.length > 0) })).filter(({ tabs }) => tabs.length > 0);
 }
 

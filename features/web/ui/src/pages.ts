@@ -51,7 +51,7 @@ export function isFixedPage(segment: string): boolean {
 
 function pageOfKind(kind: Kind, name: string, tab: string): Page {
   const [list, object] = SPECIAL.get(kind.kind) ?? [listPage, objectPage];
-  if (name === NEW) return createPage(kind);
+  if (name === NEW) return createPage(kind, tab);
   if (name) return object(kind, name, tab);
   return singletonName(kind) ? singletonPage(kind) : list(kind);
 }

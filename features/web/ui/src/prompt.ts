@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // A dialog that explains an operation and asks for its parameters.
+import { invalid, rpc } from './api';
 import { ask } from './dialog';
 import { toDraft } from './document';
 import { Child } from './dom';
 import { Fault, locate } from './fault';
 import { title } from './format';
 import { formView } from './form';
+import { runJob } from './jobs';
 import { Objects } from './namesake';
-import { Doc, Schema } from './types';
+import { Request } from './preview';
+import { invalidate } from './state';
+import { Doc, JobMethod, MethodName, Schema } from './types';
 
 export type Fields = Record<string, Schema | false>;
 
@@ -23,8 +27,14 @@ export interface Operation {
   outcome?(values: Doc): Child;
   required?: string[];
   initial?: Doc;
-  /** Gets the fields that are shown and not blank, with their defaults. */
-  submit(values: Doc): Promise<unknown>;
+  /** The dialog shows its dry run once the required fields are filled in. */
+  request?(values: Doc): Request | undefined;
+  /** Names the job that `request` starts, for the messages about it. */
+  job?: string | ((values: Doc) => string);
+  /** What the user must type into the field `confirmation`, if `fields` has that. */
+  confirmation?: string;
+  /** Gets the fields that are shown and not blank, with their defaults. The default sends `request`. */
+  submit?(values: Doc): Promise<unknown>;
 }
 
 /** For the field `confirmation`. */
@@ -33,7 +43,13 @@ export function confirmationField(name: string): Schema {
 }
 
 export function checkConfirmation(name: string, values: Doc): void {
-  if (values.confirmation !== name) throw new Error(`Type ${name} to confirm.`);
+  if (values.confirmation !== name) throw invalid('confirmation', `Type ${name} to confirm.`);
+}
+
+async function sendRequest({ request, job }: Operation, values: Doc): Promise<void> {
+  const [method, parameters] = request?.(values) ?? [];
+  if (!job) return rpc(method as MethodName, parameters).then(invalidate);
+  return runJob(typeof job === 'string' ? job : job(values), method as JobMethod, parameters ?? {});
 }
 
 export function askFor(operation: Operation): void {
@@ -44,8 +60,10 @@ export function askFor(operation: Operation): void {
   const values = (): Doc => Object.fromEntries(
     shown().map(([name, field]) => [name, draft[name] === '' ? undefined : draft[name] ?? field.default]));
   const schema = (): Schema => ({ required, properties: Object.fromEntries(shown()) });
+  const findMissing = (): [string, Schema] | undefined => shown().find(([name]) => required.includes(name) && values()[name] === undefined);
   ask({
     ...operation,
+    request: () => findMissing() ? undefined : operation.request?.(values()),
     body: () => [
       operation.text(values()),
       shown().length > 0 && formView(draft, schema(), { isNew: true, fault }),
@@ -54,9 +72,10 @@ export function askFor(operation: Operation): void {
     mark: error => !!(fault = locate(error, draft, initial, schema())),
     submit: async () => {
       fault = undefined;
-      const missing = shown().find(([name]) => required.includes(name) && values()[name] === undefined);
-      if (missing) throw new Error(`${title(missing[0])} is required.`);
-      return operation.submit(values());
+      const missing = findMissing();
+      if (missing) throw invalid(missing[0], `${missing[1].title ?? title(missing[0])} is required.`);
+      if (operation.confirmation && 'confirmation' in values()) checkConfirmation(operation.confirmation, values());
+      return operation.submit ? operation.submit(values()) : sendRequest(operation, values());
     },
   });
 }

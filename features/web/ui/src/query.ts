@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Data that the watch stream lacks. A view calls these functions each time it is drawn and gets the latest response;
 // they request it again after an event or after a time. Nothing is requested for views that are not shown.
-import { call, hasDetail, messageOf, path, rpc, UPGRADE_ADVICE } from './api';
+import { ApiError, call, hasDetail, messageOf, path, rpc, UPGRADE_ADVICE, withoutRetries } from './api';
 import { redraw } from './dom';
+import { words } from './format';
 import { canRead, kindNamed, state } from './state';
 import { Doc, Failover, Image, Job, Kind, MethodName, MetricsTop, Network, Project, Resource, ResourceList, Results, Statuses, TaskList } from './types';
 
@@ -11,10 +12,12 @@ const AFTER_ERROR_MS = 15e3;
 const DEFINITIONS_MS = 3600e3;
 const UNUSED_MS = 120e3;
 
-export interface Query<T> { data?: T; error?: string }
+export interface Query<T> { data?: T; error?: string; isRefused?: boolean }
 interface Entry extends Query<unknown> { version: unknown; loadedAt: number; usedAt: number; isBusy: boolean; isWanted?: boolean }
 
 const cache = new Map<string, Entry>();
+/** The failed queries that the current view has used, and those whose error it has read. */
+const failed = new Set<Entry>(), seen = new Set<Entry>();
 
 function lifetime(entry: Entry, maxAgeMs: number): number {
   return entry.error ? Math.min(maxAgeMs, AFTER_ERROR_MS) : maxAgeMs;
@@ -23,9 +26,10 @@ function lifetime(entry: Entry, maxAgeMs: number): number {
 async function refresh(entry: Entry, load: () => Promise<unknown>, maxAgeMs: number): Promise<void> {
   entry.isBusy = true;
   try {
-    entry.data = await load();
-    entry.error = undefined;
+    entry.data = await (isStale() ? withoutRetries(load) : load());
+    entry.error = entry.isRefused = undefined;
   } catch (error) {
+    entry.isRefused = error instanceof ApiError && error.status === 403;
     entry.error = hasDetail(error, 'unknown-kind') ? UPGRADE_ADVICE : messageOf(error); // the kinds are those of the page's node
   }
   entry.loadedAt = Date.now();
@@ -50,7 +54,22 @@ export function query<T>(key: string, maxAgeMs: number, load: () => Promise<T>, 
     void refresh(entry, load, maxAgeMs);
   }
   entry.isWanted = entry.version !== version;
-  return entry as Query<T>;
+  if (entry.error && !entry.isRefused) failed.add(entry);
+  return {
+    get data() { return entry.data as T | undefined; },
+    get isRefused() { return entry.isRefused; },
+    get error() {
+      seen.add(entry);
+      return entry.error;
+    },
+  };
+}
+
+/** Runs `view`, and returns the errors that it has ignored: without them, what is missing would look like nothing. */
+export function collectUnseenErrors<T>(view: () => T): [T, string[]] {
+  failed.clear();
+  seen.clear();
+  return [view(), [...new Set([...failed].filter(entry => !seen.has(entry)).map(entry => String(entry.error)))]];
 }
 
 /** Without a quorum, only the node's own copy of the state can be read. */
@@ -74,7 +93,8 @@ async function listAll(kind: Kind): Promise<Resource[]> {
 }
 
 export function resources(kind: Kind): Query<Resource[]> {
-  return canRead(kind) ? query(kind.path, 10e3, () => listAll(kind)) : { data: [] };
+  return canRead(kind) ? query(kind.path, 10e3, () => listAll(kind))
+    : { error: `reading ${words(kind.path)} requires the role ${kind.roles.read}.`, isRefused: true };
 }
 
 /** The caller knows the kind from its request. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds tasks, pages, objects of every kind, and sections of the manual.
 import { canWrite } from './actions';
+import { canRecallChecklist, recallChecklist } from './checklist';
 import { closeDialog, openDialog } from './dialog';
 import { h } from './dom';
 import { words } from './format';
@@ -9,6 +10,7 @@ import { findSections, loadIndex } from './manual/search';
 import { pagesOf, sections } from './navigation';
 import { definitions, namesOf, query } from './query';
 import { go, href, pageOf } from './route';
+import { objectActions, pageActions, Result } from './search-actions';
 import { canRead, state } from './state';
 import { offeredTasks } from './tasks';
 import { Labels } from './types';
@@ -21,11 +23,8 @@ const SECTIONS_MIN = 4;
 const VM_TABS: [tab: string, label: string, keywords: string][] = [
   ['screen', 'Console', 'screen vnc serial'], ['hardware', 'Hardware', 'add grow resize disk memory cpu nic cd-rom cdrom iso eject boot'],
   ['firewall', 'Firewall', 'open port rule'], ['backups', 'Snapshots and backups', 'rollback restore'],
-  ['', 'Summary', 'move migrate restart shutdown timeout notes description label tag boot order rename clone template delete'],
+  ['', 'Summary', 'migrate shutdown timeout notes description label tag boot order placement pin'],
 ];
-
-/** `target` is an address, or opens a task. */
-interface Result { name: string; detail: string; keywords: string; target: string | (() => unknown) }
 
 function objects(): Result[] {
   const { vms = [], nodes = [], volumes = [] } = state.status ?? {};
@@ -67,11 +66,12 @@ function find(text: string): Result[] {
       ({ name, detail: name === section.label ? 'page' : `page in ${section.label}`, keywords: `${segment} ${keywords}`, target: href(segment) }))),
     { name: 'Manual', detail: 'help', keywords: 'documentation guide', target: openInTab('manual.html') },
     { name: 'Download a support bundle', detail: 'task', keywords: 'help diagnostics logs bug report', target: askForBundle },
-    ...phrase ? [...objects(), ...vmTabs(terms)] : [],
+    ...canRecallChecklist() ? [{ name: 'Show first steps', detail: 'task', keywords: 'checklist', target: recallChecklist }] : [],
+    ...phrase ? [...objects(), ...objectActions(terms), ...vmTabs(terms), ...pageActions()] : [],
   ];
-  const rank = ({ name }: Result): number => {
-    const lower = name.toLowerCase();
-    return [lower === phrase, lower.startsWith(phrase), terms.every(term => lower.includes(term)), true].indexOf(true);
+  const rank = ({ name, keywords }: Result): number => {
+    const lower = name.toLowerCase(), whole = `${lower} ${keywords}`.split(/[\s:]+/);
+    return [lower === phrase, lower.startsWith(phrase), terms.every(term => whole.includes(term)), terms.every(term => lower.includes(term)), true].indexOf(true);
   };
   const inManual = manualSections(phrase);
   const own = all.filter(({ name, detail, keywords }) => terms.every(term => `${name} ${detail} ${keywords}`.toLowerCase().includes(term)))

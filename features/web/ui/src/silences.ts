@@ -4,7 +4,7 @@ import { rpc } from './api';
 import { Child, h } from './dom';
 import { moment, withLocalTimes } from './format';
 import { askFor } from './prompt';
-import { hasRole, invalidate } from './state';
+import { hasRole, invalidate, state } from './state';
 import { Alert } from './types';
 import { changeButton, link, soft, withCode } from './widgets';
 
@@ -30,10 +30,13 @@ export function unsilence({ code, object }: Pick<Alert, 'code' | 'object'>): voi
   });
 }
 
-/** `kind` is that of the alert's object. */
-export function silenceButton(alert: Alert, kind: string | undefined): Child {
-  const isAllowed = kind && kind !== 'node' ? hasRole('operator', true) : hasRole('admin');
-  return isAllowed && alert.code !== 'no-quorum' && !alert.silence?.node && !alert.silence?.window
+/** An alert without a project is the cluster's own. */
+export function maySilence({ project }: Pick<Alert, 'project'>): boolean {
+  return hasRole('admin') || (!!project && (hasRole('operator') || ['operator', 'admin'].includes(state.session?.projects[project] ?? '')));
+}
+
+export function silenceButton(alert: Alert): Child {
+  return maySilence(alert) && alert.code !== 'no-quorum' && !alert.silence?.node && !alert.silence?.window
     && changeButton(alert.silence ? 'Unsilence' : 'Silence', () => (alert.silence ? unsilence : silence)(alert), { class: 'small' });
 }
 

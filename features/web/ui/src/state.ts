@@ -47,6 +47,8 @@ export const state = {
   status: undefined as Status | undefined,
   /** Oldest first. */
   events: [] as ClusterEvent[],
+  /** Why the earlier events are missing. */
+  eventsError: '',
   isLive: false,
   heardAt: 0,
   /** Grows whenever cached responses may be outdated. */
@@ -114,8 +116,8 @@ function addEvents(events: ClusterEvent[]): void {
 function loadEvents(): void {
   call<Events>('GET', `${path('events')}?stale=true&limit=${eventsWanted}`).then(result => {
     addEvents(result.events);
-    redraw();
-  }, () => {}); // repeated at the next connection
+    state.eventsError = '';
+  }, error => state.eventsError = messageOf(error)).finally(redraw); // repeated at the next connection
 }
 
 /** The first view needs only the latest events. Views that filter them load the rest. */

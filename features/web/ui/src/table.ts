@@ -2,7 +2,7 @@
 // Tables that can be filtered, sorted and navigated with the arrow keys.
 import { csvField, csvLines, download, textOf } from './csv';
 import { Child, h, VNode } from './dom';
-import { button, empty, soft } from './widgets';
+import { button, empty, isEvident, soft } from './widgets';
 
 const PAGE_ROWS = 100;
 const MORE_ROWS = 1000; // every redraw visits each row that is shown
@@ -31,7 +31,7 @@ export interface Table<T> {
   bulk?: (rows: T[]) => Child;
 }
 
-interface View { filter: string; column: number; direction: number; limit: number; selected: Set<string> }
+interface View { filter: string; column: number; direction: number; limit: number; selected: Set<string>; showsAll?: boolean }
 
 const views = new Map<string, View>();
 
@@ -81,7 +81,7 @@ function moveFocus(event: KeyboardEvent): void {
 }
 
 /** All rows that match the filter, in their order. The mark lets a spreadsheet recognize UTF-8. */
-function exportRows<T>({ id, columns }: Table<T>, rows: T[]): void {
+export function exportRows<T>({ id, columns }: Table<T>, rows: T[]): void {
   const titled = columns.filter(column => column.title);
   const lines = [titled.map(column => column.title), ...rows.map(row => titled.map(column => textOf(column.cell(row))))];
   download(`${id.replace(/\W+/g, '-')}.csv`, '\ufeff', csvLines(lines.map(line => line.map(csvField))));
@@ -100,21 +100,34 @@ function toolbar<T>(spec: Table<T>, view: View, rows: T[]): VNode {
 }
 
 export function table<T>(spec: Table<T>): Child {
-  if (spec.rows.length === 0) return empty(spec.empty);
+  if (spec.rows.length === 0) return empty(isEvident() ? spec.empty : 'Nothing is known at the moment.');
   const view = viewOf(spec.id);
   const rows = visibleRows(spec, view);
   const row = (item: T): VNode => h('tr', { key: spec.key(item) },
     spec.bulk && h('td.select', {}, checkbox(`Select ${spec.key(item)}`, [spec.key(item)], view.selected)),
-    spec.columns.map(column => h('td', { class: column.class }, column.cell(item))));
+    spec.columns.map(column => h('td', { class: column.class, 'data-label': column.title }, column.cell(item))));
   return h('div.table', { onkeydown: moveFocus },
     spec.hasFilter && toolbar(spec, view, rows),
-    rows.length === 0 ? empty('Nothing matches the filter.') : h('div.scroll', {}, h('table', {},
+    rows.length === 0 ? empty('Nothing matches the filter.') : h('div.scroll', { key: String(view.showsAll), class: view.showsAll && 'all' }, h('table', {},
       h('thead', {}, h('tr', {},
         spec.bulk && h('th.select', {}, checkbox('Select all', rows.map(spec.key), view.selected)),
         spec.columns.map((column, i) => header(column, i, view)))),
       h('tbody', {}, rows.slice(0, view.limit).map(row)))),
+    spec.columns.some(column => column.class?.includes('wide')) && h('p.more.narrow', {},
+      button(view.showsAll ? 'Fewer columns' : 'All columns', () => view.showsAll = !view.showsAll, { class: 'small plain' })),
     rows.length > view.limit && h('p.more', {}, button(
       rows.length > view.limit + MORE_ROWS ? `Show ${MORE_ROWS} more` : `Show all ${rows.length}`, () => view.limit += MORE_ROWS)));
+}
+
+/** Makes each table fit its width: first its cells wrap, and then each row becomes a list of its cells. */
+export function fitTables(): void {
+  for (const box of document.hidden ? [] : document.querySelectorAll<HTMLElement>('.scroll')) {
+    const overflows = (): boolean => box.scrollWidth > box.clientWidth + 1;
+    if (box.dataset.width !== String(innerWidth)) delete box.dataset.fit;
+    box.dataset.width = String(innerWidth);
+    if (!box.dataset.fit && overflows()) box.dataset.fit = 'wrapped';
+    if (overflows()) box.dataset.fit = 'stacked';
+  }
 }
 
 /** The column Project, unless all rows belong to the default project. */

@@ -2,6 +2,7 @@
 // Buttons that open the wizards.
 import { site } from './api';
 import { Child, Props } from './dom';
+import { state } from './state';
 import { changeButton } from './widgets';
 import { canOpen, openTask, Preset, Task, TaskId, TASKS } from './wizards';
 
@@ -9,7 +10,7 @@ import { canOpen, openTask, Preset, Task, TaskId, TASKS } from './wizards';
 const DIRECT_ONLY: TaskId[] = ['add-user', 'change-password', 'add-node', 'replace-node'];
 
 export function offeredTasks(): Task[] {
-  return TASKS.filter(({ id }) => canOpen(id) && !(site && DIRECT_ONLY.includes(id)));
+  return TASKS.filter(({ id }) => canOpen(id) && !(site && DIRECT_ONLY.includes(id)) && (id !== 'change-password' || !!state.session?.totp)); // only a local user has one
 }
 
 export function taskButton(id: TaskId, props: Props = {}, preset?: Preset): Child {

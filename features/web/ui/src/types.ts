@@ -21,7 +21,9 @@ export type MethodName = keyof Results;
 export type MethodOf<T> = { [M in MethodName]: [Results[M], T] extends [T, Results[M]] ? M : never }[MethodName];
 /** The methods that have a dry run. */
 export type Previewable = { [M in MethodName]: `dry_run.${M}` extends MethodName ? M : never }[MethodName];
-export type JobMethod = MethodOf<JobId> | MethodOf<PointJobId>;
+/** The methods that start a job. A result with nothing but a warning fits `PointJobId` too, so the key is asked for. */
+export type JobMethod = { [M in MethodOf<JobId> | MethodOf<PointJobId>]: 'id' extends keyof Results[M] ? M : never }[
+  MethodOf<JobId> | MethodOf<PointJobId>];
 /** What the result of a change, or of its dry run, says about consequences. */
 export type Plan = Pick<Changes, 'effects' | 'effects_omitted' | 'warning'>;
 
@@ -36,7 +38,7 @@ export type Quota = keyof ProjectAmounts;
 /** The subset of JSON Schema that `kedge schema` prints. */
 export interface Schema {
   type?: string | string[]; title?: string; description?: string; default?: Json; const?: string; enum?: string[];
-  pattern?: string; minimum?: number; maximum?: number; maxItems?: number; maxProperties?: number;
+  format?: string; pattern?: string; minimum?: number; maximum?: number; maxItems?: number; maxProperties?: number;
   required?: string[]; properties?: Record<string, Schema>; items?: Schema; anyOf?: Schema[]; writeOnly?: boolean;
   'x-kedge-immutable'?: boolean; 'x-kedge-computed'?: boolean; 'x-kedge-multiline'?: boolean;
   'x-kedge-refers-to'?: string; 'x-kedge-example'?: string;

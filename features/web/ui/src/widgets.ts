@@ -2,8 +2,8 @@
 // Small elements that many views share.
 import { forSite } from './api';
 import { Child, h, Props, VNode } from './dom';
-import { duration, labelOf, moment, withoutHint } from './format';
-import { Query } from './query';
+import { capitalize, duration, labelOf, moment, withLocalTimes, withoutHint } from './format';
+import { collectUnseenErrors, Query } from './query';
 import { href, pageOf } from './route';
 import { obstacle, state } from './state';
 import { Labels } from './types';
@@ -38,8 +38,32 @@ export function icon(name: string): VNode {
   return h('svg.icon', { viewBox: '0 0 20 20', 'aria-hidden': 'true' }, h('path', { d: ICONS[name] ?? ICONS.other }));
 }
 
-export function badge(tone: Tone, text: Child): VNode {
+let isOutdated = false;
+
+/** Draws `view`. With `isOld`, it shows what was reported earlier, so none of its states is good. */
+export function lastKnown<T>(isOld: boolean, view: () => T): T {
+  const outer = isOutdated;
+  isOutdated ||= isOld;
+  try {
+    return view();
+  } finally {
+    isOutdated = outer;
+  }
+}
+
+/** Whether what is being drawn rests on current evidence. */
+export function isEvident(): boolean {
+  return !isOutdated && !obstacle();
+}
+
+/** A badge for what is not the cluster's state, such as a preview. */
+export function plainBadge(tone: Tone, text: Child): VNode {
   return h('span.state', { class: tone }, text);
+}
+
+/** A good state needs current evidence. */
+export function badge(tone: Tone, text: Child): VNode {
+  return tone === 'good' && !isEvident() ? plainBadge('off', [text, ' (last known)']) : plainBadge(tone, text);
 }
 
 export function soft(...text: Child[]): VNode {
@@ -119,9 +143,15 @@ export function empty(...text: Child[]): VNode {
   return h('p.empty', {}, text);
 }
 
-export function loaded<T>(result: Query<T>, view: (data: T) => Child): Child {
-  if (result.data !== undefined) return [result.error && note('warn', `This may be outdated: ${result.error}`), view(result.data)];
-  return result.error ? note('warn', result.error) : empty('Loading…');
+export function loaded<T>({ data, error, isRefused }: Query<T>, view: (data: T) => Child): Child {
+  if (data !== undefined) return [error && note('warn', withCode(`This may be outdated: ${error}`)), lastKnown(!!error, () => view(data))];
+  return error ? note('warn', h('b', {}, isRefused ? 'No permission. ' : 'This could not be loaded. '), withCode(capitalize(error))) : empty('Loading…');
+}
+
+/** Draws `view`, below the errors of the queries that it has used without showing their errors. */
+export function withUnseenErrors(view: () => Child): Child {
+  const [content, errors] = collectUnseenErrors(view);
+  return [errors.length > 0 && note('warn', h('b', {}, 'Some of this could not be loaded. '), withCode(capitalize(errors.join('; ')))), content];
 }
 
 export interface Heading { title: string; parent?: [string, string]; mark?: Child; lead?: Child; actions?: Child }
@@ -162,5 +192,5 @@ export function segmented<T>(label: string, options: [T, string][], current: T, 
 
 /** Server messages put commands in backticks. */
 export function withCode(text: string): Child {
-  return forSite(withoutHint(text)).split('`').map((part, i) => i % 2 ? h('code', {}, part) : part);
+  return forSite(withoutHint(withLocalTimes(text))).split('`').map((part, i) => i % 2 ? h('code', {}, part) : part);
 }

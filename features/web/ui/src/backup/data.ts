@@ -2,10 +2,10 @@
 // What the cluster and the targets know about backups.
 import { rpc } from '../api';
 import { State } from '../health';
-import { jobs, query, Query, read, resources } from '../query';
+import { images, jobs, query, Query, read, resources } from '../query';
 import { href } from '../route';
 import { SITE_JOB } from '../site/data';
-import { kindNamed, state } from '../state';
+import { canRead, kindNamed, state } from '../state';
 import { Backup, Doc, Job, Point, PointList, Repository, Resource, Vm } from '../types';
 
 /** A listing reads the storage, which may be slow and may charge for each request. */
@@ -19,9 +19,13 @@ export function backups(): Query<Backup[]> {
     (await read('backup.list')).backups.filter(row => row.target !== BUILTIN || row.points > 0));
 }
 
-export function targets(): Resource[] | undefined {
+export function targetList(): Query<Resource[]> {
   const kind = kindNamed('backup-target');
-  return kind ? resources(kind).data : [];
+  return kind && canRead(kind) ? resources(kind) : { data: [] };
+}
+
+export function targets(): Resource[] | undefined {
+  return targetList().data;
 }
 
 /** Is repeated when the cluster's records or the targets change, and after a change by this page, but not after other events. */
@@ -79,6 +83,13 @@ export function stateOf(row: Backup): State {
 /** Other subjects have names such as volume:data. */
 export function subjectOf({ vm }: { vm: string }): string {
   return vm.includes(':') ? vm.slice(0, vm.indexOf(':')) : 'vm';
+}
+
+/** An image is backed up under the start of its digest. */
+export function subjectName({ vm }: { vm: string }): string {
+  const digest = subjectOf({ vm }) === 'image' && vm.slice('image:'.length);
+  const image = digest && images().data?.find(other => other.digest.startsWith(digest));
+  return image ? `image:${image.name}` : vm;
 }
 
 export function vmNamed(name: string): Vm | undefined {

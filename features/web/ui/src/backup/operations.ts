@@ -11,6 +11,7 @@ import { runJob } from '../jobs';
 import { effectsView } from '../outcome';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { namesOf, resource } from '../query';
+import { pageOf } from '../route';
 import { hasRole, invalidate, kindNamed, state } from '../state';
 import { Backup, Doc, Json, Point, Schema, Vm } from '../types';
 import { changeButton, note } from '../widgets';
@@ -92,11 +93,6 @@ function encryptedOf(choice: Json): Json {
   return choice === SAME_VOLUMES ? undefined : choice === ENCRYPTED;
 }
 
-function checkNewName(name: string): void {
-  if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) throw new Error('A name has at most 63 letters, digits, ".", "_" and "-".');
-  if (vmNamed(name)) throw new Error(`A VM named ${name} already exists.`);
-}
-
 function noTargetNote(): Child {
   return targets()?.length === 0 && note('warn', 'Backups need storage outside the cluster. An admin adds it with Create, Set up backups.');
 }
@@ -106,7 +102,7 @@ export function backUp(vm: string): void {
     title: `Back up ${vm}`, about: ['vm', vm], confirm: 'Back up', required: ['target'],
     text: () => [h('p', {}, BACKUP_TEXT), noTargetNote()],
     fields: () => ({ target: targetField(vm), freeze: FREEZE }),
-    submit: ({ target, freeze }) => runJob(`Backup of ${vm}`, 'backup.run', { name: vm, target, ...freezeParameters(freeze) }),
+    job: `Backup of ${vm}`, request: ({ target, freeze }) => ['backup.run', { name: vm, target, ...freezeParameters(freeze) }],
   });
 }
 
@@ -137,7 +133,7 @@ export function createSnapshot(vm: string): void {
   askFor({
     title: `Create a snapshot of ${vm}`, about: ['vm', vm], confirm: 'Create snapshot', required: ['name'],
     text: () => h('p', {}, SNAPSHOT_TEXT), fields: snapshotFields,
-    submit: values => runJob(`Snapshot ${values.name} of ${vm}`, 'backup.run', snapshotRequest(vm, values)),
+    job: values => `Snapshot ${values.name} of ${vm}`, request: values => ['backup.run', snapshotRequest(vm, values)],
   });
 }
 
@@ -156,8 +152,9 @@ export function clone(vm: string): void {
     title: `Clone ${vm}`, about: ['vm', vm], confirm: 'Clone', required: ['name'], initial: { name: `${vm}-clone` },
     text: () => [h('p', {}, `The disks of ${vm} are copied as they are now. The guest keeps running.`), h('p', {}, COPY_TEXT)],
     fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), volumes: VOLUMES, freeze: FREEZE }),
-    submit: ({ name, network, volumes, freeze }) => runJob(`Cloning ${vm} as ${name}`, 'backup.clone',
-      { name: vm, as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ...freezeParameters(freeze) }),
+    job: ({ name }) => `Cloning ${vm} as ${name}`,
+    request: ({ name, network, volumes, freeze }) =>
+      ['backup.clone', { name: vm, as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ...freezeParameters(freeze) }],
   });
 }
 
@@ -199,13 +196,11 @@ export function restore(point: Point): void {
         ? h('p', {}, !canRecreate && `${point.vm} is not changed. `, values.instant ? `The copy starts at once. ${IDENTITY_TEXT}` : COPY_TEXT)
         : originalText(point, !!values.instant),
       !!values.instant && note('warn', `Until the restore ends, the VM depends on the backup target ${point.target} and gets no backups.`)],
-    submit: async ({ disk, name, network, volumes, instant, 'ignore-policies': ignores }) => {
-      if (name && !disk) checkNewName(String(name));
-      await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
-        { ...addressOf(point), ...!point.repository.includes(`/${point.vm}.`) && !name && { vm: point.vm },
-          as: name, disk, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined,
-          instant: instant || undefined });
-    },
+    job: ({ name }) => `Restore of ${point.vm}${name ? ` as ${name}` : ''}`,
+    request: ({ disk, name, network, volumes, instant, 'ignore-policies': ignores }) => ['backup.restore', {
+      ...addressOf(point), ...!point.repository.includes(`/${point.vm}.`) && !name && { vm: point.vm },
+      as: name, disk, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined, instant: instant || undefined,
+    }],
   });
 }
 
@@ -215,8 +210,9 @@ export function restoreVolume(point: Point): void {
     text: ({ instant }) => volumeText(point, !!instant),
     fields: () => ({ name: { description: 'of the new volume; if blank, its former name' }, volumes: VOLUMES,
       instant: { type: 'boolean', description: INSTANT_VOLUME } }),
-    submit: ({ name, volumes, instant }) => runJob(`Restore of ${point.vm}`, 'backup.restore',
-      { ...addressOf(point), ...point.renamed && { vm: point.vm }, as: name, encrypted: encryptedOf(volumes), instant: instant || undefined }),
+    job: `Restore of ${point.vm}`,
+    request: ({ name, volumes, instant }) => ['backup.restore',
+      { ...addressOf(point), ...point.renamed && { vm: point.vm }, as: name, encrypted: encryptedOf(volumes), instant: instant || undefined }],
   });
 }
 
@@ -268,7 +264,10 @@ export function rollBack(point: Point): void {
     }),
     text: values => {
       const vm = vmNamed(point.vm), disk = diskOf(values), { obstacle, warning } = verdictOf(values) ?? {}, { instant } = values;
-      if (obstacle) return note('bad', `${point.vm} cannot be rolled back to ${describe(point)}: ${obstacle}`);
+      if (obstacle) {
+        return note('bad', `${point.vm} cannot be rolled back to ${describe(point)}: ${obstacle}`, h('div.actions', {},
+          h('a.button', { href: pageOf('vm', point.vm, 'hardware') }, 'Change hardware'), changeButton('Restore a copy', () => restore(point))));
+      }
       return [
         h('p', {}, h('strong', {}, disk ? `Only the disk ${disk} of ${point.vm} returns to ${describe(point)}.`
           : `${point.skipped_disks || warning ? 'The' : 'All'} disks of ${point.vm} return to ${describe(point)}.`), ' The definition does not change.'),
@@ -296,7 +295,7 @@ export function forget(point: Point): void {
     title: `Delete ${noun} of ${point.vm}`, confirm: 'Delete', isDestructive: true,
     text: () => h('p', {}, `This deletes ${describe(point)}${point.target === BUILTIN ? '' : ` from ${point.target}`}, and cannot be undone. ` +
       'The VM and its other snapshots and backups are not affected.'),
-    submit: () => runJob(`Deletion of ${noun} of ${point.vm}`, 'backup.forget', addressOf(point)),
+    job: `Deletion of ${noun} of ${point.vm}`, request: () => ['backup.forget', addressOf(point)],
   });
 }
 
@@ -304,7 +303,7 @@ export function verify({ vm, target }: Backup): void {
   askFor({
     title: `Verify the backups of ${vm}`, confirm: 'Verify',
     text: () => h('p', {}, `A node reads all ${target === BUILTIN ? 'snapshots in the cluster' : `backups on ${target}`}, and checks every block.`),
-    submit: () => runJob(`Verification of ${vm}`, 'backup.verify', { name: vm, target }),
+    job: `Verification of ${vm}`, request: () => ['backup.verify', { name: vm, target }],
   });
 }
 
@@ -320,7 +319,7 @@ export function drill({ vm, target }: Backup): void {
         description: 'text that the guest must print on its serial console; if blank, that of the policy, or else its guest agent must respond',
       },
     }),
-    submit: values => runJob(`Drill of ${vm}`, 'backup.drill', { ...values, name: vm, target }),
+    job: `Drill of ${vm}`, request: values => ['backup.drill', { ...values, name: vm, target }],
   });
 }
 
@@ -331,7 +330,7 @@ export function prune({ vm, target, damage }: Backup): void {
     fields: () => ({
       accept_data_loss: !!damage && { type: 'boolean', description: 'also delete all damaged backups, even snapshots and the newest one' },
     }),
-    submit: values => runJob(`Pruning of ${vm}`, 'backup.prune', { ...values, name: vm, target }),
+    job: `Pruning of ${vm}`, request: values => ['backup.prune', { ...values, name: vm, target }],
   });
 }
 
@@ -363,8 +362,7 @@ export function adopt(vm: string): void {
   askFor({
     title: `Use the older snapshots of ${vm}`, confirm: 'Use older copy', isDestructive: true,
     text: () => h('p', {}, 'Do this only if the current copies are lost for good. The snapshots that the older copy lacks are lost.'),
-    fields: () => ({}),
-    submit: () => rpc('backup.adopt', { name: vm, accept_data_loss: true }).then(invalidate),
+    request: () => ['backup.adopt', { name: vm, accept_data_loss: true }],
   });
 }
 
@@ -373,10 +371,7 @@ export function destroy({ vm, target, repository, points }: Backup): void {
     title: `Delete all backups of ${vm}`, confirm: 'Delete all', isDestructive: true,
     text: () => h('p', {}, `The repository of the deleted VM is erased from ${target}, with its ${count(points, 'backup')}. This cannot be undone.`),
     fields: () => ({ confirmation: confirmationField(vm) }),
-    submit: async values => {
-      checkConfirmation(vm, values);
-      await runJob(`Deletion of the backups of ${vm}`, 'backup.destroy', { target, repository });
-    },
+    confirmation: vm, job: `Deletion of the backups of ${vm}`, request: () => ['backup.destroy', { target, repository }],
   });
 }
 

@@ -9,7 +9,7 @@ import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
 import { Backup, Job, Point, PointList, Repository } from '../types';
 import { ago, badge, button, card, changeButton, link, loaded, note, soft, time } from '../widgets';
-import { BUILTIN, isOwn, isSnapshot, pageOfRepository, Pages, stateOf, subjectOf, vmOf } from './data';
+import { BUILTIN, isOwn, isSnapshot, pageOfRepository, Pages, stateOf, subjectName, subjectOf, vmOf } from './data';
 import { browse } from './files';
 import { destroy, diskNames, drill, forget, IN_CLUSTER, prune, release, restore, restoreVolume, rollBack, shorten, verify } from './operations';
 
@@ -60,8 +60,8 @@ function maintenance(row: Backup): Child {
 export function backupTable(rows: Backup[], isOfOneVm: boolean): Child {
   const ofTarget = (cell: (row: Backup) => Child) => (row: Backup): Child => !!row.target && cell(row);
   const vm: Column<Backup> = {
-    title: 'VM', value: row => row.vm, class: 'text',
-    cell: row => h('a', { href: row.vm_exists && subjectOf(row) === 'vm' ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, row.vm),
+    title: 'VM', value: subjectName, class: 'text',
+    cell: row => h('a', { href: row.vm_exists && subjectOf(row) === 'vm' ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, subjectName(row)),
   };
   const columns: Column<Backup>[] = [
     { title: 'Target', cell: row => targetLink(row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
@@ -107,10 +107,11 @@ function origin(point: Point): Child {
     h('small.detail', { title: point.repository }, isOwn(point) ? '' : `cluster ${point.cluster.slice(0, 8)}, `, `VM ${uuid.slice(0, 8)}`)];
 }
 
-function pointTable({ points }: PointList, ofSnapshots: boolean): Child {
+function pointTable({ points, warnings }: PointList, ofSnapshots: boolean): Child {
   const rows = points.filter(point => isSnapshot(point) === ofSnapshots).reverse(), noun = ofSnapshots ? 'snapshot' : 'backup';
   return table({
-    id: `${noun}s of one`, rows, hasFilter: rows.length > 10, key: point => `${point.target} ${point.repository} ${point.id}`, empty: `No ${noun}s.`,
+    id: `${noun}s of one`, rows, hasFilter: rows.length > 10, key: point => `${point.target} ${point.repository} ${point.id}`,
+    empty: warnings.length > 0 ? `The ${noun}s cannot be listed completely.` : `No ${noun}s.`,
     columns: [
       { title: capitalize(noun), cell: pointCell, value: point => `${point.time} ${moment(point.time)} ${point.snapshot ?? ''}`, class: 'text' },
       { title: 'ID', cell: point => h('code', { title: point.id }, point.id.slice(0, 12)), value: point => point.id, class: 'wide' },

@@ -8,8 +8,8 @@ import { hasRole, isMember } from '../state';
 import { taskButton } from '../tasks';
 import { Status, Vm } from '../types';
 import { disksOf } from '../vm/operations';
-import { ago, card, changeButton, empty, loaded, note } from '../widgets';
-import { backupJobs, backups, BUILTIN, pagedListing, targets } from './data';
+import { ago, card, changeButton, loaded, note } from '../widgets';
+import { backupJobs, backups, BUILTIN, pagedListing, targetList, targets } from './data';
 import { backUp, createSnapshot, diskNames } from './operations';
 import { backupTable, jobsCard, pointCards } from './tables';
 
@@ -40,7 +40,7 @@ export function lastBackup({ name }: Vm, status: Status): Child {
 }
 
 export function backupsTab(vm: Vm, status: Status): Child {
-  if (!targets()) return empty('Loading…');
+  if (!targets()) return loaded(targetList(), () => null);
   const { name } = vm, hasTarget = !!targets()?.length, hasDisks = status.volumes.some(volume => volume.vm === name && !volume.attachment);
   const canSave = hasDisks && hasRole('operator', true) && !vm.deleting, small = { class: 'small' };
   const skipped = disksOf(vm).filter(disk => disk.backup === false).map(disk => String(disk.name));

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Everyone who has access, with a link to the page that ends it.
-import { rpc } from '../api';
 import { Child, h } from '../dom';
+import { date } from '../format';
 import { askFor } from '../prompt';
 import { query, read } from '../query';
 import { href, Page, pageOf } from '../route';
-import { hasRole, invalidate } from '../state';
+import { hasRole } from '../state';
 import { table } from '../table';
 import { Access } from '../types';
 import { ago, changeButton, heading, loaded, note, soft } from '../widgets';
@@ -24,7 +24,7 @@ function revokeAll({ name, subject }: Access): void {
     title: `Log ${name} out everywhere`, confirm: 'Log out everywhere', isDestructive: true,
     text: () => h('p', {}, user ? 'All web sessions and CLI logins of this person end. Disable the account at the provider to prevent new ones.'
       : 'All web sessions and tokens of this user end. A password or certificate still works.'),
-    submit: () => rpc('login.revoke', { user: subject ? `${provider}/${subject}` : name }).then(invalidate),
+    request: () => ['login.revoke', { user: subject ? `${provider}/${subject}` : name }],
   });
 }
 
@@ -39,7 +39,7 @@ function content({ access }: { access: Access[] }): Child {
       { title: 'By', cell: link, value: row => row.by, class: 'text' },
       { title: 'Roles', cell: row => row.roles, value: row => row.roles, class: 'text' },
       { title: 'Last used', cell: row => row.last_used && ago(row.last_used), value: row => row.last_used ?? '', class: 'wide' },
-      { title: 'Expires', cell: row => row.expires?.slice(0, 10) ?? 'never', value: row => row.expires ?? '', class: 'wide' },
+      { title: 'Expires', cell: row => row.expires && !row.expires.startsWith('9999') ? date(row.expires) : 'never', value: row => row.expires ?? '', class: 'wide' },
       {
         title: '', class: 'number',
         cell: row => isPresence(row) && hasRole('admin') && changeButton('Revoke', () => revokeAll(row), { class: 'small', 'aria-label': `Revoke ${row.name}` }),

@@ -2,7 +2,8 @@
 // The state of all backups, their targets and policies, and the repositories that the targets hold.
 import { createButton } from '../actions';
 import { messageOf } from '../api';
-import { backupJobs, backups, BUILTIN, isOwn, listing, pagedListing, pageOfRepository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
+import { backupJobs, backups, BUILTIN, isOwn, listing, pagedListing, pageOfRepository, stateOf, subjectName, subjectOf, targetList, targets,
+  vmNamed, vmOf } from '../backup/data';
 import { downloadKey, testTarget } from '../backup/operations';
 import { pauseButton, resumeButton } from '../backup/pause';
 import { rebuild } from '../backup/rebuild';
@@ -19,7 +20,7 @@ import { hasRole } from '../state';
 import { Column, table } from '../table';
 import { taskButton } from '../tasks';
 import { Backup, Doc, Kind, PointList, Repository, Resource, Status } from '../types';
-import { badge, card, changeButton, empty, heading, link, loaded, note, soft, tile } from '../widgets';
+import { badge, card, changeButton, heading, link, loaded, note, soft, tile } from '../widgets';
 import { objectPage, resourceTable } from './resources';
 
 const RECENT_JOBS = 3;
@@ -100,21 +101,15 @@ function freeSpace(target: Resource): Child {
     !!bin && h('small.detail', {}, `recycle bin: ${bin}`)];
 }
 
-function targetState(target: Resource): Child {
-  const { problem } = statusOf('backup-target', target);
-  return problem ? [badge('bad', 'failing'), h('small.detail', {}, problem)] : statusOf('backup-target', target).measured ? badge('good', 'ok') : soft('not tested');
-}
-
 export function targetsPage(kind: Kind): Page {
   const stored = ({ name }: Resource): number => sum((backups().data ?? []).filter(row => row.target === name), row => row.stored_bytes);
   const location = ({ spec }: Resource): string => [spec.path ?? spec.url, spec.prefix].filter(Boolean).join('/');
   const columns: Column<Resource>[] = [
-    { title: 'State', cell: targetState, class: 'text' },
     { title: 'Type', cell: row => String(row.spec.type), value: row => String(row.spec.type), class: 'wide' },
     { title: 'Location', cell: location, value: location, class: 'text wide' },
     { title: 'Stored', cell: row => bytes(stored(row)), value: stored, class: 'number wide' },
-    { title: 'Free', cell: row => freeSpace(row) || soft('unknown'), value: row => statusOf('backup-target', row).free_bytes ?? 0, class: 'number' },
-    { title: 'Key', cell: row => statusOf('backup-target', row).key_saved ? badge('good', 'exported') : badge('warn', 'not exported') },
+    { title: 'Free', cell: row => !statusOf('backup-target', row).problem && freeSpace(row) || soft('unknown'), value: row => statusOf('backup-target', row).free_bytes ?? 0, class: 'number' },
+    { title: 'Key', cell: row => statusOf('backup-target', row).key_saved ? 'exported' : badge('warn', 'not exported') },
     { title: '', cell: row => h('div.actions', {}, testButton(row.name), keyButton(row.name)), class: 'number' },
   ];
   return {
@@ -189,11 +184,11 @@ function presence(repository: Repository): string {
 function repositoryTable(target: string, { repositories, warnings }: Pick<PointList, 'repositories' | 'warnings'>): Child {
   return [warnings.map(text => note('warn', capitalize(text))), table({
     id: `repositories ${target}`, rows: [...repositories].sort((a, b) => a.vm.localeCompare(b.vm)), key: row => row.repository,
-    hasFilter: repositories.length > 10, empty: 'The target has no repositories.',
+    hasFilter: repositories.length > 10, empty: warnings.length > 0 ? 'The repositories cannot be listed.' : 'The target has no repositories.',
     columns: [
       {
-        title: 'VM', value: row => `${row.vm} ${row.description ?? ''}`, class: 'text',
-        cell: row => [h('a', { href: pageOfRepository(row) }, row.vm), !!row.description && h('small.detail', {}, row.description)],
+        title: 'VM', value: row => `${subjectName(row)} ${row.description ?? ''}`, class: 'text',
+        cell: row => [h('a', { href: pageOfRepository(row) }, subjectName(row)), !!row.description && h('small.detail', {}, row.description)],
       },
       { title: 'State', cell: presence, value: presence, class: 'text' },
       { title: 'Written by', cell: clusterCell, value: row => row.cluster },
@@ -214,8 +209,8 @@ export function repositoriesPage(): Page {
     view: status => [
       frame('repositories', 'What the targets hold, including the backups of deleted VMs and of other clusters.', refreshButton()),
       targets()?.length === 0 && noTarget(),
-      targets()?.map(({ name }) => h('div', { key: name },
-        card(`Target ${name}`, null, loaded(listing({ target: name }), result => repositoryTable(name, result))))) ?? empty('Loading…'),
+      loaded(targetList(), all => all.map(({ name }) => h('div', { key: name },
+        card(`Target ${name}`, null, loaded(listing({ target: name }), result => repositoryTable(name, result)))))),
       builtinCard(status),
     ],
   };
@@ -231,7 +226,7 @@ export function repositoryPage(cluster: string, name: string): Page {
       const points = pagedListing(rows.some(row => row.points > 0) ? { name } : { name, cluster });
       return [
         heading({
-          title: `Backups of ${name}`, parent: ['Repositories', href('repositories')],
+          title: `Backups of ${subjectName({ vm: name })}`, parent: ['Repositories', href('repositories')],
           lead: cluster === status.id ? 'Written by this cluster.' : `Written by the cluster ${cluster}. This cluster only reads them.`,
           actions: vmNamed(name) && h('a.button', { href: pageOf('vm', name) }, `Open VM ${name}`),
         }),

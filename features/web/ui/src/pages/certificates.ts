@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster's CA and certificates, with revocation and CA rotation.
-import { rpc } from '../api';
 import { Child, h } from '../dom';
-import { moment } from '../format';
-import { askFor, checkConfirmation, confirmationField } from '../prompt';
+import { date, moment } from '../format';
+import { askFor, confirmationField } from '../prompt';
 import { query, read } from '../query';
 import { Page } from '../route';
-import { hasRole, invalidate } from '../state';
+import { hasRole } from '../state';
 import { table } from '../table';
 import { CertificateEntry, CertificateList, CliLogin, CliLogins } from '../types';
 import { badge, card, changeButton, facts, heading, loaded, note, soft, Tone } from '../widgets';
@@ -18,7 +17,7 @@ function revoke({ id, name }: CertificateEntry): void {
   askFor({
     title: `Revoke the certificate of ${name}`, confirm: 'Revoke', isDestructive: true,
     text: () => h('p', {}, 'Its connections and web sessions end. This cannot be undone.'),
-    submit: () => rpc('cert.revoke', { id }).then(invalidate),
+    request: () => ['cert.revoke', { id }],
   });
 }
 
@@ -27,7 +26,7 @@ function revokeName(): void {
     title: 'Revoke by name', confirm: 'Revoke', isDestructive: true, required: ['name'],
     text: () => h('p', {}, 'All existing certificates with this name are revoked, including unlisted ones from earlier releases.'),
     fields: () => ({ name: { description: 'as given to kedge cert issue' } }),
-    submit: values => rpc('cert.revoke', values).then(invalidate),
+    request: values => ['cert.revoke', values],
   });
 }
 
@@ -37,16 +36,12 @@ function rotate(): void {
     text: () => h('p', {}, 'All context files, join tokens and sessions from login links stop working, and the nodes get new web ',
       'certificates. VMs keep running. Remove a stolen node first.'),
     fields: () => ({ confirmation: confirmationField('rotate') }),
-    submit: async values => {
-      checkConfirmation('rotate', values);
-      await rpc('cert.rotate_ca', { confirm: true });
-      invalidate();
-    },
+    confirmation: 'rotate', request: () => ['cert.rotate_ca', { confirm: true }],
   });
 }
 
 function day(time: string | null): string {
-  return time?.startsWith('9999') ? 'never' : time?.slice(0, 10) ?? '';
+  return time?.startsWith('9999') ? 'never' : time ? date(time) : '';
 }
 
 function certificateTable(rows: CertificateEntry[]): Child {
@@ -83,7 +78,7 @@ function revokeLogin({ id, user }: CliLogin): void {
   askFor({
     title: `Revoke this login of ${user}`, confirm: 'Revoke', isDestructive: true,
     text: () => h('p', {}, 'The user can log in again, unless the identity provider or its rules prevent that.'),
-    submit: () => rpc('login.revoke', { id }).then(invalidate),
+    request: () => ['login.revoke', { id }],
   });
 }
 

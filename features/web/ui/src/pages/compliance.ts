@@ -2,6 +2,7 @@
 // The objects that violate each policy.
 import { Child } from '../dom';
 import { askForFixes } from '../fixes';
+import { withLocalTimes } from '../format';
 import { query, read } from '../query';
 import { Page } from '../route';
 import { hasRole } from '../state';
@@ -24,7 +25,7 @@ function policyCard({ name, spec }: Resource): Child {
       { title: 'Name', cell: row => row.name.startsWith('(') ? `${row.kind} ${row.name}` : link(row.kind, row.name), value: row => row.name },
       { title: 'Result', cell: row => badge(row.result === 'violated' ? 'warn' : 'off', row.result), value: row => row.result },
       { title: 'Evidence', cell: row => row.evidence, class: 'text' },
-      { title: 'Exemption', cell: row => row.exempt_until && `until ${row.exempt_until}: ${row.exemption_reason}`, class: 'text' },
+      { title: 'Exemption', cell: row => row.exempt_until && `until ${withLocalTimes(row.exempt_until)}: ${row.exemption_reason}`, class: 'text' },
     ],
   })));
 }

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of encryption at rest on each node.
-import { forSite, rpc } from '../api';
+import { forSite } from '../api';
 import { Child, h } from '../dom';
+import { nodeBadge } from '../health';
 import { askFor } from '../prompt';
 import { query, read } from '../query';
 import { EncryptionNode, EncryptionState } from '../results';
-import { Page } from '../route';
-import { hasRole, invalidate } from '../state';
+import { listOf, Page } from '../route';
+import { hasRole } from '../state';
 import { table } from '../table';
 import { badge, card, changeButton, facts, heading, loaded, note, soft } from '../widgets';
 
@@ -15,18 +16,18 @@ function rewrap(): void {
     title: 'Rewrap the storage keys', confirm: 'Rewrap',
     text: () => h('p', {}, 'Every node wraps its key with the providers’ current keys. Retire an old key only after all nodes show ',
       'the policy as applied and every provider as ok.'),
-    submit: () => rpc('encryption.rewrap', {}).then(invalidate),
+    request: () => ['encryption.rewrap', {}],
   });
 }
 
 function policyBadge(node: EncryptionNode): Child {
-  return node.follows_policy ? badge('good', 'applied') : badge('warn', node.checked ? 'failed' : 'pending');
+  return node.follows_policy ? nodeBadge(node.name, 'good', 'applied') : badge('warn', node.checked ? 'failed' : 'pending');
 }
 
 function providers(node: EncryptionNode): Child {
   return [
     node.providers.map(({ name, state, error }) =>
-      h('div', {}, badge(state === 'ok' ? 'good' : 'warn', `${name}: ${state}`), error && soft(` ${error}`))),
+      h('div', {}, nodeBadge(node.name, state === 'ok' ? 'good' : 'warn', `${name}: ${state}`), error && soft(` ${error}`))),
     node.problem && !node.providers.some(({ error }) => error && node.problem.includes(error)) && soft(node.problem),
     !node.follows_policy && node.depends_on.length > 0 && h('div', {}, `Still depends on: ${node.depends_on.join(', ')}`),
   ];
@@ -48,10 +49,10 @@ function nodeTable(rows: EncryptionNode[]): Child {
     id: 'encryption', rows, key: row => row.name, empty: 'No nodes.',
     columns: [
       { title: 'Node', cell: row => [h('b', {}, row.name), !row.up && soft(' (down)')], value: row => row.name, class: 'text' },
-      { title: 'Files', cell: row => badge(row.state === 'encrypted' ? 'good' : 'warn', row.state), value: row => row.state },
+      { title: 'Files', cell: row => nodeBadge(row.name, row.state === 'encrypted' ? 'good' : 'warn', row.state), value: row => row.state },
       { title: 'Unencrypted', cell: readable, class: 'text' },
       { title: 'Policy', cell: policyBadge },
-      { title: 'Can unlock', cell: row => row.state === 'encrypted' && (row.can_unlock ? badge('good', 'yes') : badge('bad', 'no')) },
+      { title: 'Can unlock', cell: row => row.state === 'encrypted' && (row.can_unlock ? nodeBadge(row.name, 'good', 'yes') : badge('bad', 'no')) },
       { title: 'Recovery key', cell: row => h('code', {}, row.recovery_key_id), class: 'wide' },
       { title: 'Providers', cell: providers, class: 'text' },
     ],
@@ -60,7 +61,7 @@ function nodeTable(rows: EncryptionNode[]): Child {
 
 function content(status: EncryptionState): Child {
   if (status.state === 'off') {
-    return note('warn', 'Encryption at rest is off. Define key providers, then run ', h('code', {}, forSite('kedge encryption enable')), ', which shows the recovery key.');
+    return note('warn', 'Encryption at rest is off. Define ', h('a', { href: listOf('key-provider') }, 'key providers'), ', then run ', h('code', {}, forSite('kedge encryption enable')), ', which shows the recovery key.');
   }
   const groups = status.require.map(group => group['any-of'].join(' or '));
   return [

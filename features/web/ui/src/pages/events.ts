@@ -6,10 +6,10 @@ import { count, withLocalTimes } from '../format';
 import { parametersOf, parseBound, Period, periodControls } from '../period';
 import { query, read } from '../query';
 import { Page } from '../route';
-import { allEvents, EVENTS_MAX, kindNamed } from '../state';
+import { allEvents, EVENTS_MAX, kindNamed, state } from '../state';
 import { table } from '../table';
 import { ClusterEvent, Doc } from '../types';
-import { button, empty, heading, link, loaded, note, soft, time } from '../widgets';
+import { button, empty, heading, lastKnown, link, loaded, note, soft, time } from '../widgets';
 
 const REFRESH_MS = 60e3;
 
@@ -23,6 +23,10 @@ export function eventList(events: ClusterEvent[], limit: number, showsObject = t
   return h('ul.events', {}, events.slice(-limit).reverse().map(event => h('li', { key: String(event.id) },
     time(event.time), h('span', {},
       showsObject && !event.text.includes(`${event.object}:`) && [h('b', {}, objectOf(event)), ' '], withLocalTimes(event.text)))));
+}
+
+export function earlierEventsNote(): Child {
+  return state.eventsError && note('warn', `Earlier events could not be loaded: ${state.eventsError}`);
 }
 
 /** The node selects by the object's ID. */
@@ -100,9 +104,10 @@ export function eventsPage(since: string, until: string): Page {
           actions: controls.presets(),
         }),
         error && note('warn', error),
+        !listing && earlierEventsNote(),
         h('section.card', {},
           h('div.toolbar.period', {}, controls.bounds()),
-          isLoading && events.length === 0 ? empty('Loading…') : eventTable(events),
+          isLoading && events.length === 0 ? empty('Loading…') : lastKnown(!!(listing ? error : state.eventsError), () => eventTable(events)),
           hasOlder && h('p.more', {}, button('Load older events', () => load(events), { disabled: isLoading }), ' ',
             button('Load all', () => load(events, true), { disabled: isLoading }))),
       ];

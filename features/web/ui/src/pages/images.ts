@@ -5,6 +5,7 @@ import { messageOf, rpc, site } from '../api';
 import { ask, toast } from '../dialog';
 import { Child, h } from '../dom';
 import { bytes, capitalize } from '../format';
+import { isSilent } from '../health';
 import { isIso } from '../images';
 import { jobTable } from '../jobs';
 import { images, jobs, namesOf } from '../query';
@@ -105,6 +106,12 @@ function imageActions(image: Image): Child {
     deleteButton('image', name, { 'aria-label': `Delete ${name}` }));
 }
 
+function copiesCell({ nodes, copies_wanted: wanted }: Image): Child {
+  const away = nodes.filter(isSilent), present = nodes.filter(node => !isSilent(node));
+  return [badge(present.length >= wanted ? 'good' : away.length > 0 ? 'warn' : 'busy', joined(present.map(node => link('node', node)))),
+    away.length > 0 && h('small.detail', {}, `unreachable on ${away.join(', ')}`)];
+}
+
 function imageTable(rows: Image[]): Child {
   return table({
     id: 'images', rows, key: image => image.name, empty: 'No images. Add a cloud image to create VMs from it.',
@@ -116,7 +123,7 @@ function imageTable(rows: Image[]): Child {
       { title: 'File size', cell: image => bytes(image.bytes), value: image => image.bytes, class: 'number wide' },
       {
         title: 'Copies',
-        cell: image => badge(image.nodes.length >= image.copies_wanted ? 'good' : 'busy', joined(image.nodes.map(node => link('node', node)))),
+        cell: copiesCell, class: 'text',
       },
       { title: 'Added', cell: image => time(image.created), value: image => image.created, class: 'wide' },
       { title: '', cell: imageActions, class: 'number' },

@@ -6,8 +6,7 @@ import { maintenanceButton } from '../maintenance';
 import { healthView } from '../outcome';
 import { statusOf } from '../query';
 import { NEW, Page, pageOf } from '../route';
-import { unsilence } from '../silences';
-import { hasRole } from '../state';
+import { maySilence, unsilence } from '../silences';
 import { table } from '../table';
 import { Kind, Labels, Resource } from '../types';
 import { badge, changeButton, heading, labelText, soft, time } from '../widgets';
@@ -60,7 +59,7 @@ export function silencesPage(): Page {
           },
           { title: 'Until', cell: row => time(row.until), value: row => Date.parse(row.until) },
           { title: 'Reason', cell: row => [row.reason, soft(` (${row.by})`)], value: row => `${row.reason} ${row.by}`, class: 'text long' },
-          { title: '', cell: row => hasRole('operator', true) && changeButton('Unsilence', () => unsilence(row), { class: 'small' }), class: 'number' },
+          { title: '', cell: row => maySilence(row) && changeButton('Unsilence', () => unsilence(row), { class: 'small' }), class: 'number' },
         ],
       })),
     ],

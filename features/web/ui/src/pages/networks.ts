@@ -2,9 +2,10 @@
 // Networks, including the built-in "lan", which has no definition.
 import { actionButtons, createButton, deleteButton } from '../actions';
 import { Child, h } from '../dom';
-import { alertsAbout, State, stateBadge } from '../health';
+import { alertsAbout, isSilent, nodeBadge, State, stateBadge } from '../health';
 import { networks } from '../query';
 import { listOf, Page, pageOf } from '../route';
+import { state } from '../state';
 import { table } from '../table';
 import { Kind, Network, Status } from '../types';
 import { badge, card, facts, heading, labels, labelText, link, loaded, notFound, soft, tabs } from '../widgets';
@@ -15,8 +16,10 @@ import { vmTable } from './vms';
 const BUILT_IN = 'lan';
 
 function networkState({ nodes }: Network): State {
-  const usable = nodes.filter(node => !node.problem).length;
-  return [usable === nodes.length ? 'good' : 'warn', `${usable} of ${nodes.length} nodes`];
+  const usable = nodes.filter(node => !node.problem && !isSilent(node.node)).length;
+  const asleep = state.status?.nodes.filter(node => node.state === 'asleep').length ?? 0;
+  if (!state.status?.quorum) return ['off', 'unknown'];
+  return [usable + asleep >= nodes.length ? 'good' : 'warn', `${usable} of ${nodes.length} nodes`];
 }
 
 function typeOf(network: Network): string {
@@ -52,7 +55,7 @@ function details(network: Network, status: Status): Child {
         columns: [
           { title: 'Node', cell: n => link('node', n.node) },
           { title: 'Interface', cell: n => [n.device, n.vlan !== null && ` VLAN ${n.vlan}`] },
-          { title: 'State', cell: n => badge(n.problem ? 'warn' : 'good', n.problem ?? 'available'), class: 'text' },
+          { title: 'State', cell: n => status.quorum ? nodeBadge(n.node, n.problem ? 'warn' : 'good', n.problem ?? 'available') : badge('off', 'unknown'), class: 'text' },
         ],
       })),
       h('div', {},

@@ -20,7 +20,7 @@ import { table } from '../table';
 import { taskButton } from '../tasks';
 import { ClusterNode, HostInterface, Status } from '../types';
 import { unusedFilesCard } from '../unused-files';
-import { badge, card, empty, facts, heading, joined, labels, link, loaded, notFound, soft, tabs } from '../widgets';
+import { badge, card, empty, facts, heading, joined, labels, lastKnown, link, loaded, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { roleOf } from './nodes';
 import { journalCard } from './updates';
@@ -87,9 +87,9 @@ export function nodePage(name: string, tab: string): Page {
     const ifOn = (view: () => Child): Child => isOff(node) ? h('section.card', {}, empty(`${name} is ${node.state}, so it cannot report this.`)) : view();
     const volumes = status.volumes.filter(volume => volume.replicas.some(replica => replica.node === name));
     const views: Record<string, () => Child> = {
-      vms: () => [card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)), !isMember() && failureCard(name),
-        !isMember() && rehearsalCard(name)],
-      storage: () => [poolsCard(name), unusedFilesCard(name), !isMember() && !isOff(node) && [drivesCard(name), disksCard(name)],
+      vms: () => [card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)), !isMember() && !isOff(node) && failureCard(name),
+        !isMember() && lastKnown(isOff(node), () => rehearsalCard(name))],
+      storage: () => [lastKnown(isOff(node), () => poolsCard(name)), unusedFilesCard(name), !isMember() && !isOff(node) && [drivesCard(name), disksCard(name)],
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status))],
       network: () => ifOn(() => interfacesCard(node)),
       selftest: () => ifOn(() => selftestCard(name)),
@@ -114,6 +114,8 @@ export function nodePage(name: string, tab: string): Page {
         tabs(pageOf('node', name), tab, [['', 'Summary'], isHost && ['vms', 'VMs'], isHost && ['storage', 'Storage'],
           isHost && !isMember() && ['network', 'Network'], isHost && !isMember() && ['selftest', 'Self-test'],
           isHost && hasRole('admin') && ['journal', 'Journal'], ['events', 'Events']]),
+        isOff(node) && note('off', `${name} is ${node.state}. `,
+          node.silent_us ? `This page has what it reported until ${duration(node.silent_us / 1000)} ago.` : 'This page has what it last reported.'),
         content(node, status),
       ];
     },

@@ -10,7 +10,7 @@ import { isMember } from '../state';
 import { Column, table } from '../table';
 import { taskButton } from '../tasks';
 import { ClusterNode, Status } from '../types';
-import { heading, link } from '../widgets';
+import { heading, link, soft } from '../widgets';
 
 export function roleOf(node: ClusterNode): string {
   return node.leader ? 'leader' : node.role === 'standby' ? 'non-voter' : node.role;
@@ -34,7 +34,7 @@ function nodeTable(status: Status): Child {
       { title: 'Name', cell: node => link('node', node.name), value: node => node.name },
       { title: 'State', cell: node => stateBadge(nodeState(node, status)), value: node => node.state },
       { title: 'Role', cell: roleOf, value: roleOf, class: 'wide' },
-      { title: 'VMs', cell: node => node.vms, value: node => node.vms ?? 0, class: 'number' },
+      { title: 'VMs', cell: node => node.state === 'down' ? soft('–') : node.vms, value: node => node.vms ?? 0, class: 'number' },
       ...isMember() ? [] : loads,
       { title: 'Address', cell: node => node.address, class: 'wide' },
       { title: 'Version', cell: node => node.agent_version, class: 'wide' },

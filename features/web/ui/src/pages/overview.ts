@@ -11,8 +11,8 @@ import { href, listOf, Page, pageOf } from '../route';
 import { isMember, state } from '../state';
 import { taskButton } from '../tasks';
 import { ClusterNode, Status, Vm } from '../types';
-import { card, facts, link, loaded, soft, tile } from '../widgets';
-import { eventList } from './events';
+import { card, facts, isEvident, link, loaded, soft, tile } from '../widgets';
+import { earlierEventsNote, eventList } from './events';
 import { roleOf, toleranceOf } from './nodes';
 import { projectTable } from './projects';
 
@@ -47,7 +47,7 @@ function vmChips(vms: Vm[], status: Status): VNode {
   const isDense = vms.length > NAMED_VMS_MAX;
   return h('div.vms', { class: isDense && 'dense' }, byUrgency(vms, vm => vmState(vm, status)).map(vm => {
     const [tone, text] = vmState(vm, status), label = `${vm.name}: ${text}`;
-    return h('a.state', { key: vm.name, class: tone, href: pageOf('vm', vm.name), title: label, 'aria-label': label, tabindex: isDense && -1 },
+    return h('a.state', { key: vm.name, class: tone === 'good' && !isEvident() ? 'off' : tone, href: pageOf('vm', vm.name), title: label, 'aria-label': label, tabindex: isDense && -1 },
       !isDense && vm.name);
   }));
 }
@@ -86,7 +86,7 @@ function view(status: Status): Child {
     h('div.nodes', {}, status.nodes.map(node => nodeCard(node, byNode.get(node.name) ?? [], status))),
     unplaced.length > 0 && card('Waiting for a node', null, vmChips(unplaced, status)),
     h('div.columns.even', {},
-      card('Recent events', h('a', { href: href('events') }, 'All events'), eventList(state.events, 8)),
+      card('Recent events', h('a', { href: href('events') }, 'All events'), earlierEventsNote() || eventList(state.events, 8)),
       recentIncidents(8)),
   ];
 }

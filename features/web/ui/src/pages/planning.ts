@@ -7,11 +7,11 @@ import { Child, h } from '../dom';
 import { capitalize, count, percent } from '../format';
 import { Frame, outlines, plot, scaleOf, timeTicks } from '../plot';
 import { Query, query } from '../query';
-import { Page } from '../route';
+import { Page, pageOf } from '../route';
 import { invalidate, isMember, state } from '../state';
 import { table } from '../table';
-import { BalanceMove, BalanceNode, BalancePlan, CapacityForecast, MethodName, ResourceForecast, Results, UsageGroup, UsageReport } from '../types';
-import { badge, card, changeButton, copyButton, empty, facts, heading, link, loaded, note, segmented, soft } from '../widgets';
+import { Advice, BalanceMove, BalanceNode, BalancePlan, CapacityForecast, MethodName, ResourceForecast, Results, UsageGroup, UsageReport } from '../types';
+import { badge, card, changeButton, empty, facts, heading, link, loaded, note, segmented, soft } from '../widgets';
 
 const TITLES: Record<string, string> = { cpu: 'CPUs in use', memory: 'Assigned memory', disk: 'Fullest disk' };
 
@@ -49,8 +49,9 @@ function forecastCard(): Child {
       : empty(`The history is too short for a forecast: it has ${data.resources[0]?.history_hours} of ${data.history_hours_min} hours.`)));
 }
 
-function command(row: { command: string }): Child {
-  return [h('code', {}, row.command), ' ', copyButton(row.command)];
+function adviceLink({ kind, name, finding }: Advice): Child {
+  const isSize = kind === 'vm' && finding !== 'idle';
+  return canWrite(kind) && h('a.button.small', { href: isSize ? pageOf(kind, name, 'hardware') : pageOf(kind, name) }, isSize ? 'Change hardware' : 'Open');
 }
 
 function nodeLoad({ name, load, overheating, spare, replicas, overloaded_because }: BalanceNode): [string, Child] {
@@ -83,7 +84,7 @@ function balanceCard(): Child {
       id: 'moves', rows: movesOf(balance), key: move => move.vm, empty: 'No move is recommended.',
       columns: [
         { title: 'VM', cell: move => link('vm', move.vm) }, { title: 'Move', cell: move => move.text, class: 'text' },
-        { title: 'Reason', cell: move => move.reason, class: 'text' }, { title: 'Command', cell: command, class: 'text' },
+        { title: 'Reason', cell: move => move.reason, class: 'text' },
       ],
     })]));
 }
@@ -95,7 +96,7 @@ function adviceCard(): Child {
     columns: [
       { title: 'Name', cell: row => row.kind === 'image' ? row.name : link(row.kind, row.name), value: row => row.name },
       { title: 'Finding', cell: row => row.finding, value: row => row.finding },
-      { title: 'Reason', cell: row => row.reason, class: 'text' }, { title: 'Command', cell: command, class: 'text' },
+      { title: 'Reason', cell: row => [row.reason, h('small.detail', {}, h('code', {}, row.command))], class: 'text' }, { title: '', cell: adviceLink, class: 'number' },
     ],
   })));
 }

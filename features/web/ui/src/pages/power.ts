@@ -3,7 +3,7 @@
 import { messageOf, rpc } from '../api';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
-import { askFor, checkConfirmation, confirmationField } from '../prompt';
+import { askFor, confirmationField } from '../prompt';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { Power, Status } from '../types';
@@ -24,8 +24,8 @@ function operationCard(operation: Power['operation'], { cluster, power }: Status
   const { title, label, cancel, text } = OPERATIONS[operation];
   const begin = (): void => askFor({
     title, confirm: label, isDestructive: true, text: () => h('p', {}, text), fields: () => ({ confirmation: confirmationField(cluster) }),
-    submit: async values => {
-      checkConfirmation(cluster, values);
+    confirmation: cluster, request: () => [`site.${operation}`, { confirm: true }],
+    submit: async () => {
       const result = await rpc(`site.${operation}`, { confirm: true }), manual = 'manual' in result ? result.manual : [];
       if (manual.length > 0) toast(`Power off ${manual.join(', ')} by hand when the VMs have stopped.`, true);
     },

@@ -9,8 +9,8 @@ import { Child, h } from '../dom';
 import { Editor, Review, yamlInput } from '../editor';
 import { capitalize, count, title, withLocalTimes, words } from '../format';
 import { alertsAbout } from '../health';
-import { healthView } from '../outcome';
 import { query, resource, resources } from '../query';
+import { resourceState, resourceStateView } from '../resource-state';
 import { href, listOf, Page, pageOf } from '../route';
 import { state } from '../state';
 import { Column, projectColumns, table } from '../table';
@@ -19,9 +19,8 @@ import { badge, card, copyButton, empty, facts, heading, joined, labels, link, l
 import { eventsAbout } from './events';
 
 const STATUS_COLUMNS: Record<string, string[]> = {
-  'identity-provider': ['type', 'state'], source: ['state'], 'vm-set': ['state', 'desired', 'ready', 'updated'],
-  'load-balancer': ['state', 'node', 'up', 'down'], vpn: ['state', 'node', 'up', 'down'],
-  user: ['totp', 'state', 'last_login'], 'directory-user': ['user', 'state', 'last_login'],
+  'identity-provider': ['type'], 'vm-set': ['desired', 'ready', 'updated'], 'load-balancer': ['node', 'up', 'down'], vpn: ['node', 'up', 'down'],
+  user: ['totp', 'last_login'], 'directory-user': ['user', 'last_login'],
 };
 
 /** A list in the status that is shown as a table: its key, the kind that its rows name, and its other columns. */
@@ -31,6 +30,11 @@ const STATUS_TABLES: Record<string, [key: string, kind: string, columns: string[
   vpn: ['tunnels', '', ['state', 'reason']],
 };
 
+/** What only the leader can count. */
+const LIVE_KEYS = ['ready', 'node', 'up', 'down'];
+/** What a status has for programs. */
+const INTERNAL_KEYS = ['state', 'detail', 'incidents_through', 'kernel_digest', 'initrd_digest'];
+
 export function pluralOf(kind: Kind): string {
   return title(singletonName(kind) ? kind.kind : kind.path);
 }
@@ -39,6 +43,15 @@ function plainText(value: Json): string {
   if (Array.isArray(value)) return value.map(item => plainText(isDoc(item) && Object.keys(item).length === 1 ? Object.values(item) : item)).join(', ');
   if (isDoc(value)) return Object.entries(value).map(([key, item]) => `${key}=${plainText(item)}`).join(' ');
   return typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value ?? '');
+}
+
+function statusText({ status }: Resource, name: string): string {
+  return status.state === 'unknown' && LIVE_KEYS.includes(name) ? 'unknown' : withLocalTimes(plainText(status[name]));
+}
+
+function statusFacts(object: Resource, worded: Record<string, Child> = {}): [string, Child][] {
+  return Object.keys(object.status).filter(name => !INTERNAL_KEYS.includes(name) && name !== STATUS_TABLES[object.kind]?.[0])
+    .map(name => [title(name), worded[name] ?? statusText(object, name)]);
 }
 
 function valueView(value: Json, schema: Schema | undefined): Child {
@@ -76,12 +89,17 @@ export function definitionTab(kind: Kind, name: string, tab: string): { label: [
   };
 }
 
-/** `columns` follow the name. */
+function stateColumns(rows: Resource[]): Column<Resource>[] {
+  return rows.some(resourceState) ? [{ title: 'State', cell: resourceStateView, value: row => resourceState(row)?.state[1] ?? '', class: 'text' }] : [];
+}
+
+/** `columns` follow the name, and the state unless they have their own. */
 export function resourceTable(kind: Kind, columns: Column<Resource>[]): Child {
   return h('section.card', {}, loaded(resources(kind), rows => table({
     id: kind.kind, rows, key: row => row.name, hasFilter: true,
     empty: kind.kind === 'web-server' ? 'All nodes use the default settings.' : `There are no ${words(kind.path)}.`,
-    columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name }, ...projectColumns(rows), ...columns],
+    columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name },
+      ...columns.some(column => column.title === 'State') ? [] : stateColumns(rows), ...projectColumns(rows), ...columns],
   })));
 }
 
@@ -94,7 +112,7 @@ export function listPage(kind: Kind): Page {
     },
   }));
   const statusColumns = (STATUS_COLUMNS[kind.kind] ?? []).map((name): Column<Resource> => ({
-    title: title(name), value: row => plainText(row.status[name]), cell: row => plainText(row.status[name]),
+    title: title(name), value: row => plainText(row.status[name]), cell: row => statusText(row, name), class: name === 'last_login' ? 'wide' : '',
   }));
   return {
     title: pluralOf(kind),
@@ -112,7 +130,7 @@ function statusTable(kind: Kind, object: Resource): Child {
   return card(title(key), null, table({
     id: key, rows: object.status[key] as Doc[], key: row => plainText(row.name), empty: `There are no ${key}.`,
     columns: ['name', ...columns].map((name): Column<Doc> => ({
-      title: title(name), value: row => plainText(row[name]),
+      title: title(name), value: row => plainText(row[name]), class: name === 'reason' ? 'text' : '',
       cell: row => name === 'name' && target ? link(target, plainText(row.name)) : plainText(row[name]),
     })),
   }));
@@ -124,12 +142,11 @@ type Wording = (object: Resource) => Record<string, Child>;
 function details(kind: Kind, object: Resource, wording?: Wording): Child {
   const worded = wording?.(object) ?? {}, { spec } = object, context = { schema: kind.schema, root: spec };
   const fields = fieldsOf(kind.schema).filter(([name, field]) => name !== 'name' && (name in worded || isRelevant(context, name, field, spec)));
-  const status = Object.entries(object.status).filter(([name]) => name !== STATUS_TABLES[kind.kind]?.[0]);
   return h('div.columns', {},
     card('Details', null, facts([
-      ['Health', healthView(object)],
+      ['State', resourceStateView(object)],
       ...fields.map(([name, schema]): [string, Child] => [title(name), worded[name] ?? nestedView(context, name, spec[name], schema)]),
-      ...status.map(([name, value]): [string, Child] => [title(name), worded[name] ?? withLocalTimes(plainText(value))]),
+      ...statusFacts(object, worded),
       ['Used by', object.used_by.length > 0 && joined(object.used_by.map(user => link(user.kind, user.name)))],
     ])),
     card('Events', null, eventsAbout(kind.kind, object.name)));
@@ -161,7 +178,7 @@ export function singletonPage(kind: Kind): Page {
   const content = ([object]: Resource[]): Child => {
     if (!canWrite(kind.kind)) return object ? details(kind, object) : h('section.card', {}, empty('This is not configured.'));
     if (!editor || (existed !== !!object && !editor.isDirty())) [editor, existed] = [new Editor(kind, object?.name), !!object];
-    const status = Object.entries(object?.status ?? {}).map(([name, value]): [string, Child] => [title(name), withLocalTimes(plainText(value))]);
+    const status = object ? statusFacts(object) : [];
     return [status.length > 0 && card('Status', null, facts(status)), h('section.card', {}, editor.view())];
   };
   return {
@@ -171,7 +188,7 @@ export function singletonPage(kind: Kind): Page {
       const all = resources(kind), object = all.data?.[0];
       return [
         heading({
-          title: title(kind.kind), lead: `${capitalize(kind.description)}.`, mark: all.data && (object ? healthView(object) : badge('off', 'not configured')),
+          title: title(kind.kind), lead: `${capitalize(kind.description)}.`, mark: all.data && (object ? resourceStateView(object) || badge('off', 'configured') : badge('off', 'not configured')),
           actions: object && [h('a.button', { href: pageOf(kind.kind, object.name) }, 'Details'), deleteButton(kind.kind, object.name)],
         }),
         loaded(all, content),
@@ -180,8 +197,9 @@ export function singletonPage(kind: Kind): Page {
   };
 }
 
-export function createPage(kind: Kind): Page {
-  const editor = new Editor(kind), text = `Create ${words(kind.kind)}`;
+/** `preset` names an object that the new one is for. */
+export function createPage(kind: Kind, preset = ''): Page {
+  const editor = new Editor(kind, undefined, preset), text = `Create ${words(kind.kind)}`;
   return {
     title: text,
     isDirty: () => editor.isDirty(),

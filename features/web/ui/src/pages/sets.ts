@@ -4,7 +4,7 @@ import { canWrite } from '../actions';
 import { amend, pick, replaced, Subject, subjectOf } from '../amend';
 import { itemsOf } from '../document';
 import { h } from '../dom';
-import { Page } from '../route';
+import { NEW, Page, pageOf } from '../route';
 import { Doc, Kind } from '../types';
 import { changeButton } from '../widgets';
 import { objectPage } from './resources';
@@ -29,6 +29,7 @@ export function setPage(kind: Kind, name: string, tab: string): Page {
   return objectPage(kind, name, tab, object => {
     const subject = subjectOf(kind, object), { container } = subject.spec.template as Doc;
     const disk = itemsOf(subject.spec, 'template.disks').find(({ image }) => image);
-    return canWrite(kind.kind) && [changeButton('Scale', () => scale(subject)), disk && !container && changeButton('Change image', () => changeImage(subject, disk))];
+    return canWrite(kind.kind) && [changeButton('Scale', () => scale(subject)), disk && !container && changeButton('Change image', () => changeImage(subject, disk)),
+      canWrite('load-balancer') && h('a.button', { href: pageOf('load-balancer', NEW, name) }, 'Create load balancer')];
   });
 }

@@ -5,13 +5,14 @@ import { targets } from '../backup/data';
 import { FREEZE, freezeParameters, snapshotFields, snapshotRequest } from '../backup/operations';
 import { Child, h, redraw } from '../dom';
 import { STAY_OPEN, toast } from '../dialog';
-import { bytes, capitalize, moment, withoutHint } from '../format';
+import { bytes, capitalize, moment } from '../format';
 import { runJob, watchJob } from '../jobs';
-import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
+import { healthView } from '../outcome';
+import { askFor, confirmationField, Fields } from '../prompt';
 import { Query, query, read } from '../query';
 import { RebuildPlan, Stack, StackMember } from '../results';
 import { go, href, Page } from '../route';
-import { hasRole, invalidate } from '../state';
+import { hasRole, invalidate, state as cluster } from '../state';
 import { table } from '../table';
 import { Doc } from '../types';
 import { ago, badge, card, changeButton, facts, heading, joined, link, loaded, note, notFound, soft, Tone } from '../widgets';
@@ -26,7 +27,7 @@ function stacks(): Query<Stack[]> {
 }
 
 function stateBadge({ state }: Stack): Child {
-  return badge(TONES[state] ?? 'off', state);
+  return cluster.status?.quorum ? badge(TONES[state] ?? 'off', state) : badge('off', 'unknown');
 }
 
 function targetFields(): Fields {
@@ -44,7 +45,7 @@ function warn({ warning }: { warning?: string }): void {
 function askStart({ name, project }: Stack): void {
   askFor({
     title: `Start ${name}`, confirm: 'Start', text: () => h('p', {}, 'Each service starts after those that it depends on. Completed jobs do not run again.'),
-    submit: async () => warn(await rpc('stack.start', { name, project })),
+    request: () => ['stack.start', { name, project }], submit: async () => warn(await rpc('stack.start', { name, project })),
   });
 }
 
@@ -52,7 +53,7 @@ function askStop({ name, project }: Stack): void {
   askFor({
     title: `Shut down ${name}`, confirm: 'Shut down', isDestructive: true,
     text: () => h('p', {}, 'Each service stops before those that it depends on.'),
-    submit: () => runJob(`Shutdown of ${name}`, 'stack.stop', { name, project }),
+    job: `Shutdown of ${name}`, request: () => ['stack.stop', { name, project }],
   });
 }
 
@@ -67,6 +68,7 @@ function askSnapshot({ name, project }: Stack): void {
   askFor({
     title: `Create a snapshot of ${name}`, confirm: 'Create snapshot', required: ['name'], fields: snapshotFields,
     text: () => h('p', {}, 'All VMs of the stack are saved together, each at its own instant.'),
+    request: values => ['stack.backup', { ...snapshotRequest(name, values), project }],
     submit: values => takePoints('Snapshot', { ...snapshotRequest(name, values), project }),
   });
 }
@@ -75,6 +77,7 @@ function askBackup({ name }: Stack): void {
   askFor({
     title: `Back up ${name}`, confirm: 'Back up', fields: () => ({ ...targetFields(), freeze: FREEZE }),
     text: () => h('p', {}, 'All VMs of the stack are backed up. For an admin, so are its network, secrets and load balancer.'),
+    request: ({ target, freeze }) => ['stack.backup', { name, target, ...freezeParameters(freeze) }],
     submit: ({ target, freeze }) => takePoints('Backup', { name, target, ...freezeParameters(freeze) }),
   });
 }
@@ -84,7 +87,7 @@ function askDrill({ name, project }: Stack): void {
     title: `Run a drill of ${name}`, confirm: 'Run drill', fields: targetFields,
     text: () => h('p', {}, 'Copies of the running services are restored from their newest backups into a closed network. ',
       'The drill passes once all are healthy, and removes them. It needs as much space and memory as the stack, which is not affected.'),
-    submit: ({ target }) => runJob(`Drill of ${name}`, 'stack.drill', { name, project, target }),
+    job: `Drill of ${name}`, request: ({ target }) => ['stack.drill', { name, project, target }],
   });
 }
 
@@ -94,7 +97,7 @@ function askRollback({ name, project }: Stack): void {
     text: () => h('p', {}, 'The stack is shut down, all its disks return to the snapshot, and it starts again. ',
       'Their current content is first saved as snapshots named before-rollback-…, so you can undo this.'),
     fields: () => ({ snapshot: { description: 'a name that every VM of the stack has a snapshot of' } }),
-    submit: ({ snapshot }) => runJob(`Rollback of ${name}`, 'stack.rollback', { name, project, at: snapshot }),
+    job: `Rollback of ${name}`, request: ({ snapshot }) => ['stack.rollback', { name, project, at: snapshot }],
   });
 }
 
@@ -103,8 +106,8 @@ function askRemoval({ name, project }: Stack): void {
     title: `Remove ${name}`, confirm: 'Remove', isDestructive: true,
     text: () => h('p', {}, 'Its containers, network and load balancer are deleted. Its volumes and secrets remain for the next import.'),
     fields: () => ({ confirmation: confirmationField(name) }),
-    submit: async values => {
-      checkConfirmation(name, values);
+    confirmation: name, request: () => ['stack.remove', { name, project }],
+    submit: async () => {
       watchJob(`Removal of ${name}`, (await rpc('stack.remove', { name, project })).id);
       go(href('stacks'));
     },
@@ -165,9 +168,8 @@ export function stacksPage(): Page {
 }
 
 function healthCell({ run, completed, state, health }: StackMember): Child {
-  const tones = { ready: 'good', progressing: 'busy', failed: 'bad' } as const;
   if (!run) return badge('off', completed ? 'completed' : state);
-  return [badge(tones[health.state], health.state), health.reason && soft(` ${withoutHint(health.reason)}`)];
+  return healthView({ health });
 }
 
 function actionsOf(stack: Stack): Child {

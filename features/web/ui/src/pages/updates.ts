@@ -3,6 +3,7 @@
 import { messageOf, rpc } from '../api';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
+import { nodeBadge } from '../health';
 import { askFor } from '../prompt';
 import { query, resources, statusOf } from '../query';
 import { Page } from '../route';
@@ -21,7 +22,7 @@ function stateOf(node: NodeVersions): Child {
   if (node.security) return badge('warn', 'security fixes');
   if (node.available && (node.pending || node.available !== node.version)) return badge('off', 'updates available');
   if (node.pending === null || node.problem) return badge('off', 'unknown');
-  return node.security === null ? badge('off', 'security fixes unknown') : badge('good', 'up to date');
+  return node.security === null ? badge('off', 'security fixes unknown') : nodeBadge(node.name, 'good', 'up to date');
 }
 
 function versionOf(node: NodeVersions): Child {

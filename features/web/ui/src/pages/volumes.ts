@@ -4,7 +4,7 @@ import { actionButtons, createButton, deleteButton } from '../actions';
 import { charts } from '../charts';
 import { Child, h } from '../dom';
 import { bytes, count, duration, percent } from '../format';
-import { alertsAbout, byUrgency, stateBadge, volumeState } from '../health';
+import { alertsAbout, byUrgency, nodeBadge, stateBadge, volumeState } from '../health';
 import { visibleImage } from '../images';
 import { moveProgress, moveToPoolButton, poolOf } from '../pools';
 import { top } from '../query';
@@ -12,7 +12,7 @@ import { listOf, Page, pageOf } from '../route';
 import { Column, projectColumns, table } from '../table';
 import { Kind, Replica, Status, Volume } from '../types';
 import { formerUser } from '../vm/deleted';
-import { badge, card, facts, heading, joined, labels, labelText, link, note, notFound, soft, tabs } from '../widgets';
+import { card, facts, heading, joined, labels, labelText, link, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { definitionTab } from './resources';
 import { standbyNote } from './site';
@@ -98,7 +98,7 @@ function details(volume: Volume): Child {
         id: 'replicas', rows: volume.replicas, key: r => r.node ?? '', empty: 'No replicas.',
         columns: [
           { title: 'Node', cell: r => [link('node', r.node), r.primary && soft(' primary')] },
-          { title: 'State', cell: r => badge(replicaState(r) === 'in-sync' ? 'good' : r.state === 'damaged' ? 'bad' : ['stale', 'in-sync'].includes(r.state) ? 'warn' : 'busy', r.kept ? 'kept' : replicaState(r)) },
+          { title: 'State', cell: r => nodeBadge(r.node, replicaState(r) === 'in-sync' ? 'good' : r.state === 'damaged' ? 'bad' : ['stale', 'in-sync'].includes(r.state) ? 'warn' : 'busy', r.kept ? 'kept' : replicaState(r)) },
           { title: 'Behind', cell: r => [lag(r), moveProgress(r), r.problem && soft(` · ${r.problem}`)], class: 'text' },
         ],
       })),

@@ -34,7 +34,7 @@ export function earlierFields(plan: string, standbys: SiteVm[], values: Doc): Fi
   const times = new Set([...points?.values() ?? []].flat().map(point => point.time));
   return {
     earlier_point: { type: 'boolean', default: false, description: 'start from before a damage or an attack, which is replicated too' },
-    at: !!values.earlier_point && { title: 'Time', enum: [...times].sort().reverse(), description: 'in UTC; each standby uses its last point up to this time' },
+    at: !!values.earlier_point && { title: 'Time', enum: [...times].sort().reverse(), format: 'date-time', description: 'each standby uses its last point up to this time' },
   };
 }
 

@@ -5,7 +5,7 @@ import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { age, moment } from '../format';
 import { runJob } from '../jobs';
-import { askFor, checkConfirmation, confirmationField } from '../prompt';
+import { askFor, confirmationField } from '../prompt';
 import { Doc, Schema } from '../types';
 import { changeButton, note } from '../widgets';
 import { isStandby, SiteVm, siteVms } from './data';
@@ -57,11 +57,10 @@ function failOver(plan: string): void {
       start_vms: START,
       confirmation: isUnplanned(values) && confirmationField(plan),
     }),
-    submit: async values => {
-      const unplanned = isUnplanned(values);
-      if (unplanned) checkConfirmation(plan, values);
-      await runJob(`Failover of ${plan}`, 'site.failover',
-        { name: plan, unplanned, wait: !unplanned && !standbys().every(vm => vm.released), at: values.at, skip_sync: unplanned && !values.at && !values.sync_first, no_start: !values.start_vms });
+    confirmation: plan, job: `Failover of ${plan}`,
+    request: values => {
+      const unplanned = isUnplanned(values), wait = !unplanned && !standbys().every(vm => vm.released);
+      return ['site.failover', { name: plan, unplanned, wait, at: values.at, skip_sync: unplanned && !values.at && !values.sync_first, no_start: !values.start_vms }];
     },
   });
 }
@@ -75,7 +74,7 @@ function handOver(plan: string): void {
         'Otherwise they stay stopped until you do, or choose Resume here.'),
     ],
     fields: () => ({ ignore_obstacles: { type: 'boolean', default: false, description: 'stop them even if the other site reports that it could not start them' } }),
-    submit: values => runJob(`Handover of ${plan}`, 'site.handover', { name: plan, force: values.ignore_obstacles === true }),
+    job: `Handover of ${plan}`, request: values => ['site.handover', { name: plan, force: values.ignore_obstacles === true }],
   });
 }
 
@@ -87,7 +86,7 @@ function failBack(plan: string): void {
       h('p', {}, 'The failback then waits ten minutes for you to choose Hand over at the other site, and starts the VMs here.'),
     ],
     fields: () => ({ start_vms: START }),
-    submit: values => runJob(`Failback of ${plan}`, 'site.failover', { name: plan, give_way: true, wait: true, no_start: !values.start_vms }),
+    job: `Failback of ${plan}`, request: values => ['site.failover', { name: plan, give_way: true, wait: true, no_start: !values.start_vms }],
   });
 }
 
@@ -99,10 +98,7 @@ function keepLocal(plan: string, label: string): void {
       stillRunning(),
     ],
     fields: () => ({ start_vms: START, confirmation: confirmationField(plan) }),
-    submit: async values => {
-      checkConfirmation(plan, values);
-      await runJob(`Failover of ${plan}`, 'site.failover', { name: plan, keep_local: true, no_start: !values.start_vms });
-    },
+    confirmation: plan, job: `Failover of ${plan}`, request: values => ['site.failover', { name: plan, keep_local: true, no_start: !values.start_vms }],
   });
 }
 
@@ -114,7 +110,7 @@ function beginTest(plan: string): void {
     fields: values => ({ ...earlierFields(plan, vmsOf(plan), values), start_vms: START }),
     outcome: values => earlierPoints(plan, vmsOf(plan), values),
     required: ['at'],
-    submit: values => runJob(`Test of ${plan}`, 'site.test', { name: plan, at: values.at, no_start: !values.start_vms }),
+    job: `Test of ${plan}`, request: values => ['site.test', { name: plan, at: values.at, no_start: !values.start_vms }],
   });
 }
 
@@ -122,7 +118,7 @@ function endTest(plan: string): void {
   askFor({
     title: `End the test of ${plan}`, confirm: 'End test',
     text: () => h('p', {}, 'The VMs are forced off, and what they wrote during the test is discarded.'),
-    submit: () => runJob(`End of the test of ${plan}`, 'site.end_test', { name: plan }),
+    job: `End of the test of ${plan}`, request: () => ['site.end_test', { name: plan }],
   });
 }
 

@@ -30,8 +30,8 @@ const NOT_COMPUTED = { 'x-kedge-computed': false };
 type Row = [name: Child, value: Child, buttons: Child];
 
 export function rows(all: (Row | false)[], ifEmpty = ''): Child {
-  return all.length === 0 ? empty(ifEmpty) : h('table.parts', {}, h('tbody', {}, all.map(row =>
-    row && h('tr', {}, h('th', { scope: 'row' }, row[0]), h('td.text', {}, row[1]), h('td.number', {}, row[2])))));
+  return all.length === 0 ? empty(ifEmpty) : h('div.scroll', {}, h('table.parts', {}, h('tbody', {}, all.map(row =>
+    row && h('tr', {}, h('th', { scope: 'row' }, row[0]), h('td.text', {}, row[1]), h('td.number', {}, row[2]))))));
 }
 
 function dotted(...parts: Child[]): Child {
@@ -99,6 +99,7 @@ function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
     bootOrderRow(subject),
     row('Passthrough', vm.passthrough?.length ? joined(vm.passthrough.map(name => link('device', name))) : soft('none'),
       { passthrough: { description: 'devices from Nodes, Devices. The VM runs only where all of them are. Stop it to change them.' } }),
+    isMachine && row('Volume slots', Number(spec['volume-slots']) || soft('none'), { 'volume-slots': {} }),
   ];
 }
 
@@ -199,7 +200,7 @@ function editNic(subject: Subject, nic?: Doc): void {
       return pick(subject.kind.schema.properties?.networks, {
         network: { description: 'the nodes’ own network is called lan' },
         address: { title: 'IP address', description: 'the only address that the guest may use; with a prefix such as /24, cloud-init configures it' },
-        gateway: (isStatic || !!nic?.gateway) && {},
+        gateway: isStatic && {},
         dns: (isStatic || !!nic?.dns) && { title: 'DNS servers', description: '' },
         search: (isStatic || !!nic?.search) && { title: 'Search domains', description: '' },
         mac: { title: 'MAC address', description: '', 'x-kedge-computed': true },
@@ -214,7 +215,7 @@ function editNic(subject: Subject, nic?: Doc): void {
     },
     change: values => {
       const [, address = values.address, prefix] = /^(.+)\/(\d+)$/.exec(String(values.address)) ?? [];
-      return { networks: replaced(itemsOf(subject.spec, 'networks'), nic, { ...nic, ...values, address, prefix: prefix && Number(prefix) }) };
+      return { networks: replaced(itemsOf(subject.spec, 'networks'), nic, { ...nic, gateway: undefined, ...values, address, prefix: prefix && Number(prefix) }) };
     },
   });
 }

@@ -38,6 +38,7 @@ export function rename({ name }: Vm): void {
       stopNote(vmNamed(name)),
     ],
     fields: () => ({ to: { title: 'New name' } }),
+    request: ({ to }) => to === name ? undefined : ['vm.rename', { name, to }],
     submit: async ({ to }) => {
       checkStopped(name);
       await rpc('vm.rename', { name, to });

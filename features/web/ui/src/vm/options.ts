@@ -5,7 +5,9 @@ import { Subject } from '../amend';
 import { Child, h } from '../dom';
 import { Vm } from '../types';
 import { card, labels, soft } from '../widgets';
+import { rowButtons } from './controls';
 import { bootOrderRow, rows, settingRow } from './hardware';
+import { editPlacement, placementText } from './placement';
 
 export function optionsCard(subject: Subject, vm: Vm): Child {
   const notes = [vm.description, subject.spec.notes].filter(Boolean).join('\n');
@@ -15,6 +17,7 @@ export function optionsCard(subject: Subject, vm: Vm): Child {
       notes: !!subject.kind.schema.properties?.notes && { description: 'for your colleagues; viewers can read them too' },
     }),
     settingRow(subject, 'Labels', labels(vm.labels) || soft('none'), { labels: { description: 'backup policies and load balancers select VMs by their labels' } }),
+    ['Placement', placementText(vm) || soft('any node'), rowButtons('placement', { Edit: () => editPlacement(subject) })],
     bootOrderRow(subject),
     settingRow(subject, 'Shutdown timeout', shutdownTimeout(vm), {
       'shutdown-timeout': { description: 'the guest is forced off if its shutdown takes longer, such as 90s or 15m' }, 'on-shutdown': {},

@@ -56,8 +56,12 @@ function packetOf({ protocol, source, destination, port }: DroppedPacket): strin
   return destination ? `${protocol} from ${source} to ${destination}${port ? ` port ${port}` : ''}` : `frame from ${source}`;
 }
 
-/** An error is no alarm: the VM may be moving. */
-export function lostTrafficCard(name: string): Child {
+/** An error is no alarm: the VM may be moving. `ruleName` gets a position in the VM's whole firewall. */
+export function lostTrafficCard(name: string, ruleName: (index: number) => string | undefined): Child {
+  const reason = ({ reason: code, rule, text }: DroppedPacket): string => {
+    const denying = code === 'rule' && rule !== null && ruleName(rule);
+    return denying ? `denied by ${denying}` : text;
+  };
   const { data, error } = query(`drops ${name}`, DROPS_MAX_AGE_MS, () => rpc('vm.drops', { name }));
   return card('Last drops', canWrite('vm') && button('Test a connection', () => testConnection(name), { class: 'small' }),
     !data ? h('p', {}, soft(error ? capitalize(error) : 'Loading…')) : table({
@@ -67,7 +71,7 @@ export function lostTrafficCard(name: string): Child {
         { title: 'Last', cell: ({ age_seconds: age }) => age < 120 ? `${age} s ago` : `${Math.floor(age / 60)} min ago` },
         { title: 'Direction', cell: drop => drop.direction },
         { title: 'Packet', cell: packetOf, class: 'text' },
-        { title: 'Reason', cell: drop => drop.text, class: 'text' },
+        { title: 'Reason', cell: reason, class: 'text' },
       ],
     }));
 }

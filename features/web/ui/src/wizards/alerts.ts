@@ -22,25 +22,24 @@ function checkAddresses(text: string): string | false {
 
 function* mailQuestions(answers: Answers): Questions {
   yield { name: 'to', label: 'To', example: 'ops@example.com, boss@example.com', isHalf: true, check: checkAddresses,
-    about: /^to$/, outside: /RCPT|recipient/ };
-  yield { name: 'from', label: 'From', example: 'kedge@example.com', isHalf: true, check: checkAddresses, about: /^from$/, outside: /MAIL failed/ };
+    about: /^to$/ };
+  yield { name: 'from', label: 'From', example: 'kedge@example.com', isHalf: true, check: checkAddresses, about: /^from$/ };
   yield {
-    name: 'host', label: 'SMTP server', example: 'mail.example.com', about: /^url$/, outside: /resolve|connect|certificate/i,
+    name: 'host', label: 'SMTP server', example: 'mail.example.com', about: /^url$/, isRemote: true,
     check: host => !/^([\w.-]+|\[[\da-f:]+\])$/i.test(host) && 'Enter only a host name or an IP address.',
   };
   yield {
     name: 'security', label: 'Encryption', options: [['starttls', 'STARTTLS'], ['tls', 'TLS'], ['none', 'None']], initial: 'starttls', isHalf: true,
-    outside: /STARTTLS|wrong version/,
   };
   yield { name: 'port', label: 'Port', type: 'number', initial: PORTS[answers.security ?? ''], isHalf: true, check: port => Number(port) > 65535 && 'The highest port is 65535.' };
   yield { name: 'user', label: 'User name', isOptional: true, isHalf: true, about: /^(user|secret)$/ };
-  yield credentialField({ name: 'password', label: 'Password', isOptional: !answers.user, outside: /login denied|authenticat/i });
+  yield credentialField({ name: 'password', label: 'Password', isOptional: !answers.user });
 }
 
 function* webhookQuestions(): Questions {
   yield {
     name: 'url', label: 'Webhook URL', example: 'https://hooks.slack.com/services/…', check: checkUrl,
-    about: /^url$/, outside: /resolve|connect|certificate|HTTP/i,
+    about: /^url$/, isRemote: true,
     mask: url => url.replace(/^(\w+:\/\/[^/?]+).+/, '$1/…'), // the path is the credential of most services
   };
   yield { name: 'format', label: 'Format', options: FORMATS, isOptional: true, isHalf: true };

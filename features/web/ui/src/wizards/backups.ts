@@ -31,37 +31,35 @@ function* bucketQuestions(answers: Answers): Questions {
   const isS3 = answers.storage === 's3';
   yield {
     name: 'endpoint', label: 'Endpoint', example: isS3 ? 'https://s3.eu-central-1.amazonaws.com' : 'https://ACCOUNT.blob.core.windows.net',
-    isHalf: true, check: checkUrl, about: /^url$/, outside: /resolve|connect|certificate/i,
+    isHalf: true, check: checkUrl, about: /^url$/, isRemote: true,
   };
-  yield { name: 'bucket', label: isS3 ? 'Bucket' : 'Container', example: 'backups', isHalf: true, outside: /NoSuchBucket|InvalidBucket|ContainerNotFound/ };
+  yield { name: 'bucket', label: isS3 ? 'Bucket' : 'Container', example: 'backups', isHalf: true };
   yield {
     name: 'account', label: isS3 ? 'Access key ID' : 'Account', isOptional: !isS3, isHalf: true, help: !isS3 && 'Leave it blank for a SAS token.',
-    outside: /InvalidAccessKeyId/,
   };
   yield credentialField({
     name: 'secret', label: isS3 ? 'Secret access key' : 'Account key or SAS token',
-    outside: /SignatureDoesNotMatch|AccessDenied|Auth\w+Fail|base64/,
   });
   if (!isS3) return;
   yield {
     name: 'region', label: 'Region', initial: /\bs3[.-]([a-z]+-[a-z-]+-\d+)\./.exec(answers.endpoint ?? '')?.[1], example: 'us-east-1',
-    isOptional: true, isHalf: true, about: /^region$/, outside: /region|AuthorizationHeaderMalformed/,
+    isOptional: true, isHalf: true, about: /^region$/,
   };
 }
 
 function* nasQuestions({ storage }: Answers): Questions {
   const isSmb = storage === 'smb';
   yield {
-    name: 'server', label: 'Address', example: 'nas.example.com', isHalf: true, about: /^url$/, outside: /cannot connect/,
+    name: 'server', label: 'Address', example: 'nas.example.com', isHalf: true, about: /^url$/, isRemote: true,
     check: text => /[\s/\\@]/.test(text) && 'Enter only the name or the IP address.',
   };
   yield {
     name: 'share', label: isSmb ? 'Share' : 'Exported path', example: isSmb ? 'backups' : '/volume1/backups', isHalf: true,
-    outside: /no share|does not export|writable|write access|write there/, help: !isSmb && 'Allow the addresses of all nodes in the export.',
+    help: !isSmb && 'Allow the addresses of all nodes in the export.',
   };
   if (!isSmb) return;
   yield { name: 'account', label: 'User', isHalf: true, about: /^account$/, help: 'In a domain: DOMAIN\\user.' };
-  yield credentialField({ name: 'secret', label: 'Password', outside: /the password/ });
+  yield credentialField({ name: 'secret', label: 'Password' });
 }
 
 function* storageQuestions(answers: Answers): Questions {
@@ -74,7 +72,7 @@ function* storageQuestions(answers: Answers): Questions {
   }
   if (answers.storage === 'directory') {
     yield {
-      name: 'path', label: 'Directory', example: '/mnt/backups', about: /^path$/, outside: /path|directory|same files/,
+      name: 'path', label: 'Directory', example: '/mnt/backups', about: /^path$/, isRemote: true,
       help: 'Mount it on every node first, below /mnt, /media, /srv or /var/backups/kedge.',
     };
   } else if (answers.storage === 'smb' || answers.storage === 'nfs') {
@@ -195,7 +193,7 @@ function review(answers: Answers): Review {
       ['Ransomware', answers.hold ? 'an unusual backup holds the earlier ones' : 'not watched for'],
     ],
     definition: { documents: [...storageDocuments(answers), policy] },
-    after: ['Test the storage from every node; if that fails, nothing is kept', 'Take the first backups now'],
+    after: ['Test the storage from every node; if that fails, nothing is kept', 'Begin the first backups; those of a restored copy wait for the schedule'],
     warnings: [answers.label && names.length === 0 && `No VM with disks has the label ${answers.label}.`],
   };
 }

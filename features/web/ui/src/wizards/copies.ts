@@ -56,7 +56,7 @@ function networksOf(answers: Answers): string[] | undefined {
 
 /** Only the node reads the definition, so it refuses several source networks unless some are chosen here. */
 function* networkQuestions(answers: Answers): Questions {
-  const field = { ...networkField(), outside: /different networks/ }, isOffline = field.initial === NO_NETWORK;
+  const field = networkField(), isOffline = field.initial === NO_NETWORK;
   const hasLan = field.initial === 'lan' || (isOffline && networkOptions().some(([name]) => name === 'lan'));
   const usual: Option[] = hasLan ? [['', 'lan, if the VM has only one']] : [];
   yield {
@@ -97,11 +97,11 @@ function differences(notes: string[]): string {
 function* urlQuestions(): Questions {
   yield {
     name: 'url', label: 'URL of the OVA file', example: 'https://files.example.org/appliance.ova', check: checkUrl,
-    about: /^url$/, outside: /HTTP|resolve|connect|certificate/, mask: url => url.replace(/\?.*/, '?…'),
+    about: /^url$/, isRemote: true, mask: url => url.replace(/\?.*/, '?…'),
     help: ['A node downloads it.', site && ' To upload a file, connect to the site directly.'],
   };
   yield {
-    name: 'sha256', label: 'SHA-256 checksum', about: /^sha256$/, outside: /checksum|sha256/, help: 'From the vendor’s download page.',
+    name: 'sha256', label: 'SHA-256 checksum', about: /^sha256$/, help: 'From the vendor’s download page.',
     check: text => !/^[\da-f]{64}$/i.test(text) && 'Enter 64 hexadecimal digits.',
   };
 }
@@ -154,7 +154,7 @@ export function ovaSource(): Source {
       definition: answers.url ? { documents: importDocuments(answers) } : undefined,
       after: [answers.url ? 'Download the appliance' : `Upload ${answers.ova} (${bytes(chosen?.file.size ?? 0)})`, 'Verify it, and write its disks into volumes',
         answers.start ? 'Create its VM, and start it' : 'Create its VM, stopped'],
-      warnings: ['The VM keeps its MAC addresses. Do not run it on the same network as its original.'],
+      warnings: ['A NIC keeps the MAC address that the definition gives it, so do not run the VM on the same network as its original. Without one, it gets a new address.'],
     }),
     async run(answers, work) {
       const { name = '', url } = answers, sha256 = url || !chosen ? answers.sha256 : await uploadFile(chosen.file, work);

@@ -32,8 +32,8 @@ export interface Field {
   check?(value: string): string | false | undefined;
   /** Matches the `field` of the server's errors that concern this one. */
   about?: RegExp;
-  /** Matches what the failure of a test or a download quotes from an outside server or its client library. That has no keys. */
-  outside?: RegExp;
+  /** It names an outside server that the wizard tries. A failure returns to its step. */
+  isRemote?: boolean;
   /** Removes credentials from the answer, for the review. Passwords need none. */
   mask?(value: string): string;
   onfile?(file: File, all: File[]): Promise<void>;

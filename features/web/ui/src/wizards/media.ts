@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The image or ISO of a new VM: one that the cluster has, a file to upload, or an entry of the catalog.
-import { rpc, site } from '../api';
+import { ApiError, invalid, messageOf, rpc, site } from '../api';
 import { bytes } from '../format';
 import { imagesFor } from '../images';
 import { namesOf, query } from '../query';
@@ -32,8 +32,8 @@ export function* catalogQuestions(answers: Answers): Questions {
   yield { name: 'system', label: 'System', options, initial: options[0]?.[0], help: error ?? 'A node downloads the vendor’s cloud image once, and verifies its checksum.' };
   if (!hasRole('admin') || !isMissing(answers)) return;
   yield {
-    name: 'mirror', label: 'Mirror', isOptional: true, isAdvanced: true, check: checkUrl, help: 'The URL of a copy of the vendor’s directory.',
-    outside: /mirror|server returned|resolve|connect to|checksum/,
+    name: 'mirror', label: 'Mirror', isOptional: true, isAdvanced: true, check: checkUrl, about: /^mirror$/,
+    help: 'The URL of a copy of the vendor’s directory.',
   };
 }
 
@@ -83,7 +83,9 @@ export class Medium {
     const { system, mirror, upload, project } = answers, { chosen } = this;
     if (system && isMissing(answers)) {
       work.begin(`Downloading ${system}`);
-      await work.runJob('image.install', { name: system, mirror, project });
+      await work.runJob('image.install', { name: system, mirror, project }).catch((error: unknown) => {
+        throw mirror && !(error instanceof ApiError) && !work.abort?.signal.aborted ? invalid('mirror', messageOf(error)) : error;
+      });
     } else if (upload && chosen && upload !== this.uploadedAs) {
       await uploadImage(upload, chosen, project, work);
       this.typed.image = this.uploadedAs = upload;

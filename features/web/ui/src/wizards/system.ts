@@ -36,7 +36,7 @@ function* machineQuestions(answers: Answers, chosen?: Chosen): Questions {
   yield {
     name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? windows.disk_gib : disk_gib, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
     help: 'It can grow later, but not shrink.',
-    about: /^disks\.\d+\.size$/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
+    about: /^disks\.0\.size$/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
   };
   yield* settingQuestions(answers, !hasInstaller(answers));
   if (!isWindows) {
@@ -47,6 +47,8 @@ function* machineQuestions(answers: Answers, chosen?: Chosen): Questions {
       help: 'A guest from another hypervisor may lack virtio drivers.',
     };
   }
+  yield { name: 'second', label: 'Add a second, blank disk', type: 'check' };
+  if (answers.second) yield { name: 'data', label: 'Second disk', type: 'size', initial: `${disk_gib}GiB`, isHalf: true, about: /^disks\.1\./ };
   yield ENCRYPTED;
 }
 
@@ -76,13 +78,14 @@ function userData({ user }: Answers, passwordHash: string): string {
 
 function definition(answers: Answers, medium: string | undefined, passwordHash = '*'): Definition {
   const { user, password, keys, firmware, devices, drivers } = answers, disk = { name: 'root', size: answers.disk, encrypted: answers.encrypted && true };
+  const others = answers.data ? [{ ...disk, name: 'data', size: answers.data }] : [];
   if (hasInstaller(answers)) {
     const cdrom = [medium ?? 'none', ...drivers ? [drivers] : []];
-    return { documents: [vmDocument(answers, { disks: [disk], cdrom, firmware, devices, ...answers.source === 'windows' && state.presets.windows.fields })] };
+    return { documents: [vmDocument(answers, { disks: [disk, ...others], cdrom, firmware, devices, ...answers.source === 'windows' && state.presets.windows.fields })] };
   }
   return {
     documents: [vmDocument(answers, {
-      disks: [{ ...disk, image: medium }], firmware, devices, login: { user, 'ssh-keys': linesOf(keys) }, 'cloud-init': password && { [USER_DATA]: USER_DATA },
+      disks: [{ ...disk, image: medium }, ...others], firmware, devices, login: { user, 'ssh-keys': linesOf(keys) }, 'cloud-init': password && { [USER_DATA]: USER_DATA },
     })],
     files: password ? { [USER_DATA]: userData(answers, passwordHash) } : undefined,
   };
@@ -102,6 +105,7 @@ function review(answers: Answers): Review {
   return {
     summary: vmSummary(answers,
       ['Disk', `${sizeText(answers.disk)}, ${answers.encrypted ? 'encrypted, ' : ''}${isInstalled ? 'blank' : `from ${medium}`}`],
+      ['Second disk', sizeText(answers.data)],
       ['CD-ROM', isInstalled && [medium, answers.drivers].filter(Boolean).join(', ')],
       ['Hardware', answers.source === 'windows' && 'UEFI, secure boot, TPM 2.0, and devices that need no extra drivers'],
       ['Login', credentials && `${answers.user}, with ${credentials}`]),

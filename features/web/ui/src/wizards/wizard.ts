@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialog that leads through a wizard's steps. The answers are kept here, so they outlast errors, a lost connection
 // and a new login.
-import { ApiError, fieldOf, messageOf } from '../api';
+import { messageOf } from '../api';
 import { toast } from '../dialog';
 import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
 import { failureView, hasControl, Repeat, Send } from '../failure';
+import { faultyField } from '../fault';
 import { capitalize, withLocalTimes, words } from '../format';
 import { unseenWarnings } from '../outcome';
 import { go } from '../route';
@@ -14,7 +15,7 @@ import { Changes } from '../types';
 import { button, icon, note, withCode } from '../widgets';
 import { Answers, Field, fieldView, problemOf } from './fields';
 import { Review, reviewView } from './review';
-import { Work } from './work';
+import { isTransient, Work } from './work';
 
 /** A string begins a step with that title. An element is shown between the fields. */
 export type Questions = Generator<string | Field | VNode, void>;
@@ -125,19 +126,16 @@ class WizardDialog {
     });
   }
 
-  /** Marks the error's field, or else the one that an outside server complains of. Quoted names and URLs could match any pattern. */
+  /** Marks the error's field. After a failure of an outside server, which has none, shows the step that describes that server. */
   private fail(error: unknown): void {
-    const message = withLocalTimes(messageOf(error)).replace(/^document \d+: /, '');
-    const bare = message.replace(/\B'[^']*'/g, "''").replace(/^\S+ '': |\w+:\/\/\S+/g, '');
-    const key = fieldOf(error) || (error instanceof ApiError && error.symbol === 'exists' ? 'name' : '');
-    const rank = ({ about, outside }: Field): number => key ? Number(!!about?.test(key)) : outside ? bare.search(outside) + 1 : 0;
-    const [culprit] = this.form().steps
-      .flatMap(({ fields }, position) => fields.map(field => ({ name: field.name, position, at: rank(field) })))
-      .filter(({ at }) => at > 0).sort((a, b) => a.at - b.at);
+    const message = withLocalTimes(messageOf(error)).replace(/^document \d+: /, ''), key = faultyField(error), { steps } = this.form();
+    const fields = steps.flatMap((step, position) => step.fields.map(field => ({ ...field, position })));
+    const culprit = key ? fields.find(({ about }) => about?.test(key)) : undefined;
+    const isOutside = this.phase !== 'planning' && !key && !isTransient(error) && !this.work.abort?.signal.aborted;
     if (hasControl(error, this.repeat)) this.failure = error;
     else if (culprit) this.errors[culprit.name] = capitalize(message.replace(/^(vm '\S+': )?([a-z.-]+: )?/, ''));
     else this.failure = capitalize(message);
-    this.show(this.failure ? this.position : culprit?.position ?? this.position);
+    this.show(this.failure === error ? this.position : (culprit ?? fields.find(({ isRemote }) => isOutside && isRemote))?.position ?? this.position);
   }
 
   private async attempt(phase: 'planning' | 'running', action: () => Promise<void>): Promise<void> {
