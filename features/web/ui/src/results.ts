@@ -33,8 +33,9 @@ export type AdviceList = {
 };
 
 export type Alert = {
-  code: string; severity: 'warning' | 'critical'; object: string; text: string; since: string | null;
-  remedy: string | null; caused_by?: Cause; symptom_of?: string; silence?: Silence; advisory?: boolean;
+  code: string; severity: 'warning' | 'critical'; object: string; project?: string; text: string;
+  since: string | null; remedy: string | null; caused_by?: Cause; symptom_of?: string; silence?: Silence;
+  advisory?: boolean;
 };
 
 export type Assessment = {
@@ -241,7 +242,7 @@ export type CliLogins = {
 
 export type ClusterStatus = {
   cluster: string; id: string; term: number; leader: string | null; quorum: boolean; removed: boolean; nodes: Node[];
-  vms: VmStatus[]; volumes: VolumeStatus[]; problems: string[]; alerts: Alert[]; silences?: Silence[];
+  vms: VmStatus[]; volumes: VolumeStatus[]; problems: string[]; alerts: Alert[]; silences?: ListedSilence[];
   survives_node_failure?: boolean; failover?: 'yes' | 'unverified' | 'no' | null; may_fail: string | null;
   node: string; applied: number; hash?: number; level: number; timing: string; level_rises: string | null;
   level_waits_for: string[]; power?: PowerOperation | null; stale: boolean; outdated?: boolean;
@@ -704,9 +705,14 @@ export type KeyProviderTest = {
   node: string; wrapped: boolean; outdated?: boolean;
 };
 
+export type ListedSilence = {
+  code: string; object: string; until: string; by: string; reason: string; node?: string; window?: string;
+  project?: string;
+};
+
 export type LoadBalancerStatus = {
-  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
-  detail?: 'address-taken'; up: number; down: number; backends: ServiceTarget[];
+  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby' | 'unknown'; node: string | null;
+  error: string | null; detail?: 'address-taken'; up: number; down: number; backends: ServiceTarget[];
 };
 
 export type LoginIndex = {
@@ -730,8 +736,8 @@ export type MaintenanceWindowStatus = {
 };
 
 export type ManagementAddressStatus = {
-  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
-  detail?: 'address-taken'; url: string;
+  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby' | 'unknown'; node: string | null;
+  error: string | null; detail?: 'address-taken'; url: string;
 };
 
 export type Method = {
@@ -1445,7 +1451,7 @@ export type VmSetMember = {
 
 export type VmSetStatus = {
  
-  state: 'pending' | 'ready' | 'scaling' | 'updating' | 'degraded' | 'limited' | 'halted' | 'paused' | 'refused' | 'standby';
+  state: 'pending' | 'ready' | 'scaling' | 'updating' | 'degraded' | 'limited' | 'halted' | 'paused' | 'refused' | 'standby' | 'unknown';
   desired: number; ready: number; updated: number; scaled: string | null; error: string | null; limit: string | null;
   delay: string | null; next_period: string | null; kernel_digest: string | null; initrd_digest: string | null;
   forecast_percent: number | null; members: VmSetMember[];
@@ -1523,8 +1529,9 @@ export type VolumeStatusList = {
 };
 
 export type VpnStatus = {
-  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby'; node: string | null; error: string | null;
-  detail?: 'address-taken'; up: number; down: number; public_key: string | null; tunnels: ServiceTarget[];
+  state: 'pending' | 'ready' | 'empty' | 'degraded' | 'down' | 'standby' | 'unknown'; node: string | null;
+  error: string | null; detail?: 'address-taken'; up: number; down: number; public_key: string | null;
+  tunnels: ServiceTarget[];
 };
 
 export type VulnerabilityScanStatus = {
