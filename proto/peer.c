@@ -93,7 +93,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U64, foreign_bytes),
 							     F(U32, upstream),
 							     F(STR, time_zone),
-							     F(STR, macs)};
+							     F(STR, macs),
+							     F(U64, voters)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

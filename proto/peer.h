@@ -232,6 +232,7 @@ struct peer_node_info {
 	uint32_t upstream;             /* enum peer_upstream: what it is known to have */
 	char time_zone[48];            /* its name in tzdata; "": unknown */
 	char macs[PEER_MACS_BYTES];    /* of its interfaces that have an address: 12 hex digits and a space each */
+	uint64_t voters;               /* only from a member without a leader, as of the index @applied (M32) */
 };
 
 /* What the owner sees of an instance. */

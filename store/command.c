@@ -100,7 +100,8 @@ TYPE(command_volume_seal, COMMAND_VOLUME_SEAL);
 
 #define T struct command_volume_takeover
 static const struct message_field command_volume_takeover_fields[] = {
-	F(STR, id), F(U32, kind), F(U32, epoch), F(U32, node), F(BOOL, confirmed), F(BOOL, silent), F(STR, reason)};
+	F(STR, id),         F(U32, kind),    F(U32, epoch),  F(U32, node),
+	F(BOOL, confirmed), F(BOOL, silent), F(STR, reason), F(BOOL, resyncs_late)};
 TYPE(command_volume_takeover, COMMAND_VOLUME_TAKEOVER);
 #undef T
 

@@ -229,6 +229,7 @@ struct command_volume_takeover {
 	bool confirmed; /* the old primary stopped, and stays in sync */
 	bool silent;
 	char reason[REASON_BYTES_MAX];
+	bool resyncs_late; /* a COLD keeps only the replicas that its primary is behind (FEATURE_LIVING_VOTES, V36) */
 };
 
 /* MEMBER +x or -x. What leaves stays in the row until its files are erased. */

@@ -94,6 +94,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "store/volumes/absent.h", "store/vms/attachments.h", "store/vms/deleted.h", "store/volumes/rollback.h", "store/database/trial.h",
     "store/objects/counts.h", "store/vms/rename.h", "base/calendar.h", "base/calendar_zone.h", "proto/effects.h",
     "store/backups/site_notes.h", "store/backups/former_copies.h", "net/names.h", "agent/node/departure.h",
+    "agent/node/votes/votes.h",
     "proto/segments.h", "net/segments.h", "agent/node/links.h",
     "base/resident.h", "base/shorten.h", "store/history/silences.h",
     "store/history/guest_state.h", "store/volumes/volume_tuning.h", "store/volumes/fetch.h",

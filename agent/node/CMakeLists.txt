@@ -36,5 +36,5 @@ kedge_library(node SOURCES
   node_disks.c node_volume.c
   node_volume_ask.c
   node_volume_doubt.c node_volume_drop.c node_volume_rollback.c
-  node_voters.c
+  node_voters.c votes/handover.c votes/notice.c votes/survey.c
   LINK kedge_consensus kedge_resource kedge_scheduler)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A node's decisions as a whole: its life, its frames, its turn. */
+#include "agent/node/votes/votes_internal.h"
 #include "agent/node/node.h"
 
 #include "agent/node/evidence_internal.h"
@@ -335,6 +336,7 @@ void node_step(struct node *n)
 			return;
 		consensus_view(n->config.consensus, &raft);
 		node_witness_step(n, &raft);
+		votes_send_notice(n, &raft);
 		if (!consensus_is_quiet(n->config.consensus) || n->env.now(n->env.ctx) >= n->next_info + QUIET_REPORT)
 			tell_info(n, &raft);
 		return;

@@ -47,20 +47,23 @@ static uint64_t successor_of(const struct node *n, const struct consensus_view *
 	return server;
 }
 
-void node_drain_leader_step(struct node *n, const struct consensus_view *raft)
+bool node_pass_leadership(struct node *n, const struct consensus_view *raft, uint64_t server)
 {
 	usec_t now = n->env.now(n->env.ctx);
-	bool must_leave = n->draining || n->info.is_stalled;
-	uint64_t successor;
 
-	if (!(must_leave || node_links_prefer(n, n->links->better.node)) || now < n->next_transfer || raft->changing ||
-	    !consensus_is_idle(n->config.consensus))
-		return;
-	successor = successor_of(n, raft, must_leave);
-	if (!successor || !consensus_transfer(n->config.consensus, successor))
-		return;
+	if (!server || now < n->next_transfer || raft->changing || !consensus_is_idle(n->config.consensus) ||
+	    !consensus_transfer(n->config.consensus, server))
+		return false;
 	n->next_transfer = now + TRANSFER_EVERY;
-	if (!must_leave)
+	return true;
+}
+
+void node_drain_leader_step(struct node *n, const struct consensus_view *raft)
+{
+	bool must_leave = n->draining || n->info.is_stalled;
+
+	if ((must_leave || node_links_prefer(n, n->links->better.node)) &&
+	    node_pass_leadership(n, raft, successor_of(n, raft, must_leave)) && !must_leave)
 		node_links_handed_over(n);
 }
 

@@ -199,6 +199,13 @@ struct leader_node {
 	unsigned port_loss; /* see node_port_loss() */
 	usec_t lapsed_at;   /* when L8 last held for it; 0: never */
 	usec_t next_verdict[UNRELIABLE_CAUSES];
+	uint64_t server;      /* of Raft */
+	usec_t readmitted_at; /* when this process saw that change (M6); 0: it has not */
+	struct {
+		node_set_t voters;
+		uint64_t index;
+		usec_t until;
+	} notice; /* of a witness without a leader (M32) */
 };
 
 /* Disks of one VM among the volumes. */
@@ -236,6 +243,7 @@ struct own_outage {
 	char port_names[NAME_BYTES_MAX];
 	uint32_t port_mbit;
 	usec_t granted_at;                 /* 0: this session has had no lease */
+	usec_t leased_since;               /* without a lapse; likewise */
 	char ports[REASON_BYTES_MAX];      /* since then */
 	struct command_node_outage report; /* of the last lapse; its ID is 0 if nothing is left to report */
 	usec_t ended_at, next_report;
@@ -494,6 +502,8 @@ void node_migrations_step(struct node *n, const struct scheduler_view *view);
 /* node_drain.c */
 /* As leader: a node that is draining, stalled or badly connected passes the leadership on. */
 void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
+/* As leader: begin to pass the leadership to @server. False: that is not possible now. */
+bool node_pass_leadership(struct node *n, const struct consensus_view *raft, uint64_t server);
 
 /* node_rules.c */
 void node_rules_init(struct node *n);

@@ -3,6 +3,7 @@
 #include "agent/node/evidence_internal.h"
 #include "agent/node/links_internal.h"
 #include "agent/node/pools.h"
+#include "agent/node/votes/votes_internal.h"
 
 #include "proto/resource/resource.h"
 
@@ -254,7 +255,8 @@ bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint
 		return true;
 	case PEER_NODE_INFO:
 		n->next_plan = 0;
-		if (message_decode(&peer_node_info_type, p, len, &m.info, NULL) == 0)
+		if (message_decode(&peer_node_info_type, p, len, &m.info, NULL) == 0 &&
+		    !votes_receive_notice(n, from, &m.info))
 			receive_info(n, from, &m.info);
 		return true;
 	default:

@@ -54,10 +54,12 @@ void node_outage_granted(struct node *n)
 	struct own_outage *o = &n->outage;
 	usec_t now = now_of(n), gap = now - o->granted_at;
 
+	if (!o->granted_at)
+		o->leased_since = now;
 	if (o->granted_at && !node_lease_valid(n) && gap >= n->config.timing->lease / 2) {
 		o->report = (struct command_node_outage){.id = (n->config.session + now) >> 1 | 1, .duration = gap};
 		memcpy(o->report.ports, o->ports, sizeof o->ports);
-		o->ended_at = o->next_report = now;
+		o->ended_at = o->next_report = o->leased_since = now;
 	}
 	o->ports[0] = '\0';
 	o->granted_at = now;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Replaces a voter that is dead, leaving or in a crowded zone by a standby (docs/internals/members.md, M23). The
  * standby is promoted first, and the surplus voter is demoted afterwards; any leader can continue from either step.
- * Also carries out the changes around an orderly departure (M26, M27). */
+ * Also carries out the changes around an orderly departure (M26, M27), and the handover of votes (M29 to M31). */
 #include "agent/node/departure.h"
-#include "agent/node/node_internal.h"
+#include "agent/node/votes/votes_internal.h"
 #include "proto/resource/resource.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define VOTER_DEAD_AFTER (30 * USEC_PER_SEC)
@@ -23,7 +24,10 @@ void node_members_refresh(struct node *n)
 		if (l->number && l->number != n->nodes[i].number) { /* the ID was reused */
 			l->info_at = l->silent_since = 0;
 			l->flaps.count = 0;
+		} else if (l->server && l->server != n->nodes[i].server) {
+			l->readmitted_at = now_of(n);
 		}
+		l->server = n->nodes[i].server;
 		l->number = n->nodes[i].number;
 	}
 }
@@ -90,6 +94,15 @@ static void count_voter(struct node *n, const struct store_node *row, struct vot
 		v->spare = row;
 }
 
+/* Compares two standbys. The second voter is needed until a third follows, so it is the one that has not been away. */
+static bool is_better_standby(const struct node *n, const struct voters *v, const struct store_node *a,
+			      const struct store_node *b)
+{
+	if (__builtin_popcountll(v->all) == 1)
+		return n->leader_nodes[a->node].lapsed_at < n->leader_nodes[b->node].lapsed_at;
+	return voters_in_zone(n, v, a) < voters_in_zone(n, v, b);
+}
+
 static struct voters survey(struct node *n, const struct consensus_view *raft)
 {
 	struct voters v = {0};
@@ -104,7 +117,7 @@ static struct voters survey(struct node *n, const struct consensus_view *raft)
 			count_voter(n, row, &v);
 		else if (row && raft->members[i].role == CONSENSUS_STANDBY && may_vote(n, row->node) &&
 			 !node_departure_withholds(n, raft, row->node) &&
-			 (!v.standby || voters_in_zone(n, &v, row) < voters_in_zone(n, &v, v.standby)))
+			 (!v.standby || is_better_standby(n, &v, row, v.standby)))
 			v.standby = row;
 	}
 	return v;
@@ -156,12 +169,20 @@ static bool would_spread(const struct node *n, const struct voters *v)
 	       voters_in_zone(n, v, v->spare) > voters_in_zone(n, v, v->standby) + 1;
 }
 
+static bool give_vote_back(struct node *n, const struct store_node *row)
+{
+	if (!consensus_set_voter(n->config.consensus, row->node, true))
+		return false;
+	log_role(n, row, "is a voter");
+	return true;
+}
+
 static bool replace_voter(struct node *n, const struct consensus_view *raft)
 {
 	struct voters v = survey(n, raft);
 
 	if (v.standby && v.count < n->config.voters_max)
-		return consensus_set_voter(n->config.consensus, v.standby->node, true);
+		return give_vote_back(n, v.standby);
 	if (v.outgoing && v.outgoing->node == n->config.self)
 		return false; /* its drain passes the leadership on */
 	if (v.count > voters_wanted(n))
@@ -185,6 +206,41 @@ static bool follow_departures(struct node *n, const struct consensus_view *raft)
 	return true;
 }
 
+/* Takes the next step towards @keeper as the only voter. Returns whether the members are changing. */
+static bool hand_over(struct node *n, const struct consensus_view *raft, const struct handover_site *site,
+		      node_id_t keeper)
+{
+	const struct handover_step step = handover_next(site, keeper);
+	const struct store_node *row = row_of(n, step.node);
+	char text[REASON_BYTES_MAX];
+
+	switch (step.action) {
+	case HANDOVER_REST:
+		return false;
+	case HANDOVER_PASS_LEAD:
+		(void)node_pass_leadership(n, raft, row->server);
+		return false;
+	case HANDOVER_PROMOTE:
+		return give_vote_back(n, row);
+	case HANDOVER_DEMOTE:
+		break;
+	}
+	if (!consensus_set_voter(n->config.consensus, row->node, false))
+		return false;
+	(void)snprintf(text, sizeof text, "is not a voter for now, so that %s can continue alone",
+		       row_of(n, keeper)->name);
+	log_role(n, row, text);
+	return true;
+}
+
+static bool change_voters(struct node *n, const struct consensus_view *raft)
+{
+	struct handover_site site;
+	node_id_t keeper = votes_survey(n, raft, &site) ? handover_keeper(&site) : 0;
+
+	return keeper ? hand_over(n, raft, &site, keeper) : replace_voter(n, raft) || follow_departures(n, raft);
+}
+
 void node_members_step(struct node *n, const struct consensus_view *raft)
 {
 	if (consensus_members_step(n->config.consensus, n->nodes, n->n_nodes, n->node_max, n->config.voters_max,
@@ -197,6 +253,6 @@ void node_members_step(struct node *n, const struct consensus_view *raft)
 	/* L9 relies on majorities that intersect, so no lease may span two changes. */
 	if (now_of(n) < n->members_calm_since + n->config.timing->takeover)
 		return;
-	if (replace_voter(n, raft) || follow_departures(n, raft))
+	if (change_voters(n, raft))
 		n->members_calm_since = 0;
 }

@@ -328,6 +328,23 @@ static void print_verdict(const struct msgpack_object *s)
 	(void)printf("%s.%s%s\n", first ? "" : "All is well", text[0] ? " " : "", wording_of(text));
 }
 
+/* Names the members that may fail, where the sentence before it names one that may not. */
+static void print_survivable(const struct msgpack_object *s)
+{
+	const struct msgpack_object *names = unpack_key(s, "survives_failure_of");
+	char text[NAME_BYTES_MAX];
+	size_t n = unpack_count(names);
+
+	if (n == 0 || !has_text(s, "failover", "no") || text_of(s, "only_voter", text, sizeof text)[0])
+		return;
+	(void)printf("The cluster survives the failure of ");
+	for (size_t i = 0; i < n; i++)
+		(void)printf("%s%s", text_copy(unpack_at(names, i), text, sizeof text),
+			     i + 1 == n   ? ".\n"
+			     : i + 2 == n ? " or "
+					  : ", ");
+}
+
 static void print_problems(const struct args *args, const struct msgpack_object *s)
 {
 	const struct msgpack_object *problems = unpack_key(s, "problems"), *alerts = unpack_key(s, "alerts");
@@ -337,6 +354,7 @@ static void print_problems(const struct args *args, const struct msgpack_object 
 	if (unpack_count(problems) == 0) {
 		(void)printf("\n");
 		print_verdict(s);
+		print_survivable(s);
 		return;
 	}
 	(void)printf("\nwhat is wrong:\n");
@@ -353,6 +371,7 @@ static void print_problems(const struct args *args, const struct msgpack_object 
 	}
 	if (may_fail[0])
 		(void)printf("%s\n", wording_of(may_fail));
+	print_survivable(s);
 }
 
 static void print_for_check(const struct msgpack_object *alerts, const struct msgpack_object *a)

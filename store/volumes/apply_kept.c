@@ -2,7 +2,9 @@
  * Kept replicas (V36): which replicas a takeover must protect from a resync, and the evidence for that decision.
  *
  * Files that were rolled back to a snapshot look like files that lost power. A cold start therefore trusts the new
- * primary only for the epochs that its files prove. tests/models/kept_model.cpp explores the rule. */
+ * primary only for the epochs that its files prove. If they prove the last epoch in which a late replica was in sync,
+ * only a rollback within that epoch could have lost a write, and the command says whether to guard against that.
+ * tests/models/kept_model.cpp explores the rule. */
 #include "store/internal.h"
 
 bool store_report_is_refused(const struct store *s, const struct store_replica *m,
@@ -49,13 +51,25 @@ static bool may_be_newer(const struct store_replica *other, const struct store_o
 	return other->seal.synced_epoch >= primary->active_epoch + primary->complete;
 }
 
-static bool must_keep(const struct store_replica *other, const struct store_replica *primary, uint32_t kind)
+/* Checks that nothing but its absence speaks for keeping @other: the files of @primary are its own, and have seen every
+ * epoch in which @other was in sync. */
+static bool is_only_late(const struct store_replica *other, const struct store_replica *primary)
+{
+	if (!primary->opening.known || primary->seal.state >= ENGINE_SEAL_COPIED || other->lost ||
+	    store_replica_lost_power(other) || PLANTED(keep_late))
+		return false;
+	return other->seal.synced_epoch <= primary->opening.promised_epoch;
+}
+
+static bool must_keep(const struct store_replica *other, const struct store_replica *primary,
+		      const struct command_volume_takeover *c)
 {
 	if (other == primary || other->incarnation == 0 || other->leaving || store_replica_is_kept(other))
 		return false;
-	if (kind == VOLUME_FORCE) /* the same log entry marks those that are in sync, at any level */
+	if (c->kind == VOLUME_FORCE) /* the same log entry marks those that are in sync, at any level */
 		return !other->in_sync && other->seal.synced_epoch > primary->seal.synced_epoch;
-	return kind == VOLUME_COLD && may_be_newer(other, &primary->opening);
+	return c->kind == VOLUME_COLD && may_be_newer(other, &primary->opening) &&
+	       !(c->resyncs_late && is_only_late(other, primary));
 }
 
 void store_keep_replicas(struct store *s, struct store_volume *v, const struct command_volume_takeover *c)
@@ -68,7 +82,7 @@ void store_keep_replicas(struct store *s, struct store_volume *v, const struct c
 		struct store_replica *m = &v->members[i];
 		struct store_node node = {0};
 
-		if (!must_keep(m, primary, c->kind))
+		if (!must_keep(m, primary, c))
 			continue;
 		m->in_sync = false;
 		m->reported = STORE_KEPT;

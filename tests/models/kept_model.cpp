@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Explores kept replicas (V36): after a node is rolled back to a snapshot, no resync overwrites a flushed write that
-// the primary lacks. Writes and resyncs are atomic here; volume_model.cpp covers their steps.
+// the primary lacks. Each COLD may follow either setting of `late-replicas`. Writes and resyncs are atomic here;
+// volume_model.cpp covers their steps.
 //
 // usage: kept_model REPLICAS EPOCHS STOPS [SWITCH]    exit: 0 holds, 1 violated, 2 usage. README.md lists the switches.
 #include <algorithm>
@@ -239,7 +240,7 @@ void appoint(State s, int i, const char *what)
 	step(s, what, i);
 }
 
-bool cold_keeps(const Replica &b, const Replica &x)
+bool cold_keeps(const Replica &b, const Replica &x, bool resyncs_late)
 {
 	int first_missing = b.active + b.complete;
 
@@ -249,10 +250,12 @@ bool cold_keeps(const Replica &b, const Replica &x)
 		return x.active > b.promised && option != "nonewer";
 	if (option == (x.in_sync ? "nosilent" : "noremoved") || (b.complete && option == "anyepoch"))
 		return false;
+	if (resyncs_late && !x.lost && option != "needless")
+		return x.synced > b.promised && option != "noevidence";
 	return x.synced >= first_missing;
 }
 
-void cold(State s, int i)
+void cold(State s, int i, bool resyncs_late)
 {
 	const Replica &b = s.r[i];
 
@@ -261,9 +264,17 @@ void cold(State s, int i)
 
 		if (k == i)
 			continue;
-		x.kept |= cold_keeps(b, x);
+		bool keeps = cold_keeps(b, x, resyncs_late), has_more = x.files.written > b.files.written;
+
+		if (resyncs_late && keeps && is_good(x) && !s.rolled_back && b.promised == s.epoch)
+			fail("is kept only because it is late", k);
+		// The limit of that setting: the snapshot is of the last epoch in which the late replica was in sync.
+		if (has_more && !x.kept && !keeps && cold_keeps(b, x, false) && x.synced <= b.promised &&
+		    option != "sameepoch")
+			return;
+		x.kept |= keeps;
 		x.in_sync = x.in_sync && !x.kept && !x.lost && !is_good(x);
-		rescues += x.kept && x.files.written > b.files.written;
+		rescues += x.kept && has_more;
 		if (!x.in_sync)
 			continue;
 		// The limit of the rule: both reported, and their epochs do not show the rollback.
@@ -289,7 +300,8 @@ void takeover_steps(State s, int i)
 		s.r[s.primary].in_sync = 0;
 		appoint(s, i, "TAKEOVER"); // keeps nothing
 	} else if (s.r[i].in_sync && !s.r[i].lost) {
-		cold(s, i);
+		cold(s, i, false);
+		cold(s, i, true);
 	} else if (s.written && !s.rolled_back && !s.snapshot.incarnation) {
 		force(s, i);
 	}
@@ -327,7 +339,8 @@ int main(int argc, char **argv)
 {
 	const std::set<std::string> known = {"",         "nosilent",   "noremoved", "nonewer",
 					     "noforce",  "latereport", "anyseal",   "anyincarnation",
-					     "anyepoch", "through",    "together",  "nolost"};
+					     "anyepoch", "through",    "together",  "nolost",
+					     "needless", "noevidence", "sameepoch"};
 
 	option = argc == 5 ? argv[4] : "";
 	if (argc < 4 || argc > 5 || !known.count(option))

@@ -137,12 +137,13 @@ bool may_rejoin(const State &s, int i, int b)
 }
 
 // @is_complete: b was shut down in order, under the seal that the image has.
-void cold(const State &s, int b, bool is_complete)
+void cold(const State &s, int b, bool is_complete, bool resyncs_late = false)
 {
+	int first_missing = resyncs_late ? s[PROMISED + b] + 1 : s[ACTIVE + b] + is_complete;
 	State to = s;
 
 	for (int i = 0; i < REPLICAS; i++) {
-		bool is_kept = in(s[IN_SYNC], i) && (in(s[SILENT], i) ? s[EPOCH] >= s[ACTIVE + b] + is_complete
+		bool is_kept = in(s[IN_SYNC], i) && (in(s[SILENT], i) ? s[EPOCH] >= first_missing
 								      : s[ACTIVE + i] > s[PROMISED + b]); // V36
 
 		if (i == b)
@@ -161,9 +162,11 @@ void cold(const State &s, int b, bool is_complete)
 void reboot(const State &s)
 {
 	for (int i = 0; i < REPLICAS; i++) {
-		for (bool is_complete : {false, true})
-			if (!in(s[SILENT], i) && in(s[IN_SYNC], i))
-				cold(s, i, is_complete);
+		if (!in(s[SILENT], i) && in(s[IN_SYNC], i)) {
+			cold(s, i, false);
+			cold(s, i, true);
+			cold(s, i, false, true);
+		}
 		model.step(s, "a node is late", {{SILENT, s[SILENT] | 1 << i}});
 	}
 }
@@ -208,7 +211,8 @@ void start_without_reboot(const State &s)
 		if (in(s[SILENT], i))
 			start(s, i);
 		else if (in(s[IN_SYNC], i) && is_rolled_back(s))
-			cold(s, i, false);
+			for (bool resyncs_late : {false, true})
+				cold(s, i, false, resyncs_late);
 		if (may_change && i != s[PRIMARY] && !in(s[SILENT], s[PRIMARY]))
 			change_row(s, "REMOVE", s[IN_SYNC] & ~(1 << i), s[PRIMARY]);
 		if (!may_change || in(s[SILENT], i))

@@ -92,7 +92,8 @@ run 1 volume_model N=2 W=1 F=1 C=0 P=0 R=0 E=3 ackAll=0
 run 0 volume_model N=2 W=1 F=1 C=0 P=1 R=1 E=3 out=1 keepjoin=1
 run 0 kept_model 2 4 2
 run 0 kept_model 3 3 1
-for switch in nosilent noremoved nolost nonewer latereport anyseal anyincarnation through together; do
+for switch in nosilent noremoved nolost nonewer latereport anyseal anyincarnation through together needless noevidence \
+	sameepoch; do
 	run 1 kept_model 2 3 2 $switch
 done
 run 1 kept_model 2 4 2 anyepoch
@@ -135,7 +136,7 @@ for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommit
 	run 1 timing_model $switch
 done
 run 0 departure_model
-for switch in selfonly regain keepout leap hasty nowait; do
+for switch in selfonly regain keepout leap hasty nowait livingfirst outdated anynode forgetful selfish drained nonotice; do
 	run 1 departure_model $switch
 done
 run 0 sole_voter_model

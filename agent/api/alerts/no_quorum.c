@@ -3,6 +3,7 @@
 #include "agent/api/alerts/no_quorum.h"
 
 #include "net/leased.h"
+#include "agent/node/votes/votes.h"
 
 #include <string.h>
 
@@ -28,32 +29,20 @@ static const char *describe_guests(struct api *api)
 	return has_frozen ? " and VMs are frozen" : ", and no VM runs on this node";
 }
 
-/* Then `kedge recover` refuses (M19): the voters that this node reaches follow a leader that it does not. */
-static bool reaches_majority(struct api *api)
+bool no_quorum_reaches_majority(struct api *api)
 {
-	struct consensus_view raft;
-	unsigned voters = 0, reached = 0;
+	node_set_t linked = 0;
 
-	consensus_view(api->consensus, &raft);
-	for (const struct consensus_member *m = raft.members; m < raft.members + raft.n_members; m++) {
-		voters += m->role == CONSENSUS_VOTER;
-		reached += m->role == CONSENSUS_VOTER && (m->node == api->self || net_peer_is_up(api->net, m->node));
-	}
-	return 2 * reached > voters;
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		linked |= node != api->self && net_peer_is_up(api->net, node) ? node_set_of(node) : 0;
+	return votes_reach_majority(api->node, linked);
 }
 
-/* M26 */
+/* M26, M29, M30 */
 static bool find_only_voter(struct api *api, struct store_node *ret)
 {
-	struct consensus_view raft;
-	node_id_t found = 0;
+	node_id_t found = votes_only_voter(api->node);
 
-	consensus_view(api->consensus, &raft);
-	for (const struct consensus_member *m = raft.members; m < raft.members + raft.n_members; m++) {
-		if (m->role == CONSENSUS_VOTER && found)
-			return false;
-		found = m->role == CONSENSUS_VOTER ? m->node : found;
-	}
 	return found != api->self && store_node(api->store, found, ret) && !net_peer_is_up(api->net, found);
 }
 
@@ -65,8 +54,7 @@ static void add_only_voter(struct trouble_list *l, const struct store_node *vote
 
 	text_fit(t->remedy, sizeof t->remedy,
 		 "start that node; if it is lost permanently, `kedge recover` continues from this node's disks, which "
-		 "lack "
-		 "whatever was written since this node left");
+		 "lack whatever was written since the two last met");
 }
 
 const char *no_quorum_address_remedy(struct api *api)
@@ -108,7 +96,7 @@ static bool add_own_address(struct trouble_list *l)
 
 void no_quorum_add_alert(struct trouble_list *l)
 {
-	bool is_cut_off = reaches_majority(l->api);
+	bool is_cut_off = no_quorum_reaches_majority(l->api);
 	struct store_node voter;
 	struct trouble *t;
 

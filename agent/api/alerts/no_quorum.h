@@ -11,4 +11,8 @@ void no_quorum_add_alert(struct trouble_list *l);
 /* [loop] The remedy if this node's address is gone, or has changed without the cluster's knowledge; otherwise NULL. */
 const char *no_quorum_address_remedy(struct api *api);
 
+/* Checks whether this node has links to a majority of the voters. `kedge recover` then refuses (M19): they may follow a
+ * leader that it does not reach. */
+bool no_quorum_reaches_majority(struct api *api);
+
 #endif

@@ -3,6 +3,7 @@
 #include "agent/api/alerts/silences.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/standby/promise.h"
+#include "agent/node/votes/votes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -53,6 +54,8 @@ struct troubles {
 	bool has_tables, survives;
 	const char *failover; /* NULL: not known */
 	char may_fail[NODE_TOLERANCE_BYTES];
+	node_set_t survivable;
+	char only_voter[NAME_BYTES_MAX];
 };
 
 static void put_problems(const void *row, struct result_out *out)
@@ -101,6 +104,16 @@ static void put_silences(const void *row, struct result_out *out)
 	silences_put(all->api, &all->silences, out);
 }
 
+static void put_survivable(const void *row, struct result_out *out)
+{
+	const struct troubles *all = row;
+	struct store_node node;
+
+	for (node_set_t left = all->survivable; left; left &= left - 1)
+		if (store_node(all->api->store, (node_id_t)__builtin_ctzll(left) + 1, &node))
+			result_put_text(out, node.name);
+}
+
 #define S struct troubles
 static const struct result_key troubles_keys[] = {
 	{"problems", RESULT_STRING | AS_LIST, .put = put_problems, .help = "the texts of the alerts"},
@@ -111,6 +124,10 @@ static const struct result_key troubles_keys[] = {
 	{"failover", RESULT_STRING | OR_NULL | MAY_LACK, FROM(failover), .values = "yes|unverified|no",
 	 .help = "whether all VMs can fail over; from the leader"},
 	{"may_fail", RESULT_STRING, FROM(may_fail), KNOWN(failover), .help = "the same as a sentence"},
+	{"survives_failure_of", RESULT_STRING | AS_LIST | MAY_LACK, .put = put_survivable, WHEN(failover),
+	 .help = "the members that are up, and of which any one may fail"},
+	{"only_voter", RESULT_STRING | OR_NULL | MAY_LACK, FROM(only_voter),
+	 .help = "the node that has the quorum alone, while another member is away or drained"},
 	{0},
 };
 #undef S
@@ -121,6 +138,7 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 	struct troubles all = {.api = api,
 			       .known = xcalloc(ALERTS_MAX, sizeof *all.known),
 			       .has_tables = !store_awaits_level(api->store)};
+	struct store_node voter;
 
 	if (all.has_tables) {
 		all.n_known = store_alerts(api->store, all.known, ALERTS_MAX);
@@ -134,7 +152,10 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 
 		all.survives = answer != PROMISE_NO;
 		all.failover = promise_answer_name(answer);
+		all.survivable = promise_of_members(api, answer);
 	}
+	if (all.has_tables && store_node(api->store, votes_only_voter(api->node), &voter))
+		text_fit(all.only_voter, sizeof all.only_voter, voter.name);
 	result_pack_keys(p, &troubles_result, &all);
 	free(all.silences.v);
 	free(all.known);

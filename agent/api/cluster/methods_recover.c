@@ -3,6 +3,7 @@
 #include "agent/api/cluster/members.h"
 #include "agent/api/feature.h"
 #include "agent/api/alerts/level_alerts.h"
+#include "agent/api/alerts/no_quorum.h"
 #include "agent/api/alerts/outdated.h"
 
 #include <stdio.h>
@@ -48,18 +49,9 @@ static uint64_t find_survivors(struct api *api)
 static bool has_quorum(struct api *api)
 {
 	struct consensus_view raft;
-	unsigned voters = 0, linked = 0;
 
 	consensus_view(api->consensus, &raft);
-	for (size_t i = 0; i < raft.n_members; i++) {
-		node_id_t node = raft.members[i].node;
-
-		if (raft.members[i].role != CONSENSUS_VOTER)
-			continue;
-		voters++;
-		linked += node == api->self || net_peer_is_up(api->net, node);
-	}
-	return linked > voters / 2 || self_follows(api->membership, raft.leader);
+	return no_quorum_reaches_majority(api) || self_follows(api->membership, raft.leader);
 }
 
 static uint64_t crashing_nodes(const struct api *api)

@@ -4,6 +4,7 @@
 #include "agent/api/standby/promise.h"
 
 #include "agent/api/standby/checks.h"
+#include "agent/node/votes/votes.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -51,6 +52,41 @@ static void describe_refusal(const struct promise *p, const char *node, size_t n
 					      : " now");
 }
 
+node_set_t promise_of_members(struct api *api, enum promise_answer of_cluster)
+{
+	const struct node_losses *losses = node_losses(api->node);
+	const struct scheduler_view *view = node_view_to_explain(api->node);
+	node_set_t survivable = 0;
+
+	for (size_t i = 0; i < view->n_nodes; i++) {
+		node_id_t node = view->nodes[i].node;
+
+		if (view->nodes[i].is_up &&
+		    (of_cluster != PROMISE_NO ||
+		     promise_of_failure(api, node_set_of(node), &losses->of[node]).answer != PROMISE_NO))
+			survivable |= node_set_of(node);
+	}
+	return survivable;
+}
+
+/* Names whose failure the site survives while @voter is its only voter. Otherwise @ret stays. */
+static void describe_only_voter(struct api *api, node_id_t voter, char ret[NODE_TOLERANCE_BYTES])
+{
+	const char *name = node_profile(api->node, voter)->name;
+	struct store_node row, best = {0};
+
+	for (node_set_t left = promise_of_members(api, PROMISE_NO); left; left &= left - 1)
+		if (store_node(api->store, (node_id_t)__builtin_ctzll(left) + 1, &row) &&
+		    (!best.node || store_node_is_witness(&best)))
+			best = row;
+	if (best.node && store_node_is_witness(&best))
+		(void)snprintf(ret, NODE_TOLERANCE_BYTES,
+			       "No node may fail now. The witness may, because %s is the only voter.", name);
+	else if (best.node)
+		(void)snprintf(ret, NODE_TOLERANCE_BYTES, "Only node %s may fail now, because %s is the only voter.",
+			       best.name, name);
+}
+
 enum promise_answer promise_of_cluster(struct api *api, char ret[NODE_TOLERANCE_BYTES])
 {
 	const struct node_losses *losses = node_losses(api->node);
@@ -70,6 +106,8 @@ enum promise_answer promise_of_cluster(struct api *api, char ret[NODE_TOLERANCE_
 		else
 			(void)snprintf(ret, NODE_TOLERANCE_BYTES, "Failover is not verified yet: %s.", p.cause);
 	}
+	if (worst == PROMISE_NO && view->n_nodes > 2 && votes_only_voter(api->node))
+		describe_only_voter(api, votes_only_voter(api->node), ret);
 	return worst;
 }
 

@@ -20,6 +20,10 @@ enum promise_answer promise_of_cluster(struct api *api, char ret[NODE_TOLERANCE_
 /* Word the finding of @p as a clause, such as "vm till stops: ...". It is empty for PROMISE_YES. */
 void promise_describe(const struct promise *p, char ret[NODE_TOLERANCE_BYTES]);
 
+/* Returns the members that are up, and for whose failure the answer is not no. @of_cluster is the result of
+ * promise_of_cluster(). */
+node_set_t promise_of_members(struct api *api, enum promise_answer of_cluster);
+
 /* Returns "yes", "unverified" or "no". */
 const char *promise_answer_name(enum promise_answer answer);
 

@@ -3,6 +3,7 @@
  * the policy. Every decision follows from the state, so a new leader continues where the last one stopped. */
 #include "features/encryption/api/encryption.h"
 
+#include "agent/node/votes/votes.h"
 #include "agent/api/kinds.h"
 #include "agent/api/apply/spec.h"
 
@@ -129,7 +130,8 @@ bool encryption_must_wait(struct api *api, node_id_t node, char ret[REASON_BYTES
 		encryption_report_load(api->store, other, &report);
 		if (report.state == ENCRYPTION_CONVERTING && peer.silent < TURN_LOST)
 			(void)snprintf(ret, REASON_BYTES_MAX, "%s is converting", other->name);
-		else if (!peer.lease && is_voter(&raft, other->node) && is_voter(&raft, node) && runs_guests(api))
+		else if (!peer.lease && is_voter(&raft, node) && runs_guests(api) &&
+			 (is_voter(&raft, other->node) || votes_only_voter(api->node)))
 			(void)snprintf(
 				ret, REASON_BYTES_MAX,
 				"%s is down, so a restart of kedged would interrupt the quorum and could freeze VMs",

@@ -50,6 +50,18 @@ static const struct field fields[] = {
 	{"time-zone",
 	 "of the VMs with clock: local, from their next start; if omitted, that of the first such VM's node",
 	 TEXT(time_zone), .in_specs = true, .level = FEATURE_GUEST_CLOCKS, .example = "Europe/Berlin"},
+	{"vote-handover",
+	 "with two nodes and a witness, whether one node becomes the only voter while another member is away; "
+	 "node-down excludes an absent witness",
+	 ENUM(vote_handover, "always", "node-down", "never"), .preset = "always", .in_specs = true,
+	 .level = FEATURE_LIVING_VOTES},
+	{"vote-handover-after", "how long that member must be away", DURATION(vote_handover_after),
+	 .min = 5 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "45s", .in_specs = true,
+	 .level = FEATURE_LIVING_VOTES},
+	{"late-replicas",
+	 "what becomes of the replicas of a node that returns late from a power loss of all nodes; keep guards against "
+	 "an undetected rollback of another node to a snapshot",
+	 ENUM(late_replicas, "resync", "keep"), .preset = "resync", .in_specs = true, .level = FEATURE_LIVING_VOTES},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)

@@ -16,6 +16,8 @@ struct placement_policy_spec {
 	usec_t flap_period, takeover_wait;
 	bool return_after_drain;
 	char time_zone[48];
+	char vote_handover[12], late_replicas[8];
+	usec_t vote_handover_after;
 	char balancing[12], balance_strategy[8];
 	uint32_t balance_threshold, balance_tolerance, max_temperature;
 	usec_t balance_period, balance_cooldown, sleep_after;

@@ -18,7 +18,8 @@ export function roleOf(node: ClusterNode): string {
 
 /** In the words of cli/output/wording.c. */
 export function toleranceOf(status: Status): string {
-  return (status.may_fail ?? '')
+  const survivable = status.failover === 'no' && !status.only_voter ? status.survives_failure_of ?? [] : [];
+  return `${status.may_fail ?? ''}${survivable.length ? ` The cluster survives the failure of ${survivable.join(' or ')}.` : ''}`
     .replace('Any one node may fail', 'The cluster survives the failure of any one node')
     .replace('No node may fail:', 'To survive the failure of a node,')
     .replace('No node may fail', 'The cluster would not survive the failure of a node');
