@@ -254,9 +254,15 @@ static void turn_cb(uv_check_t *check)
 
 /* ---- as a whole ---- */
 
+static bool is_up_cb(void *agent, node_id_t node)
+{
+	return net_peer_is_up(((struct agent *)agent)->net, node);
+}
+
 static void open_node(struct agent *agent)
 {
-	const struct node_env env = {.ctx = agent, .now = now_cb, .wall = wall_cb, .send = send_cb};
+	const struct node_env env = {
+		.ctx = agent, .now = now_cb, .wall = wall_cb, .send = send_cb, .is_up = is_up_cb};
 	const struct node_config config = {.self = agent->config.id,
 					   .timing = agent->config.timing,
 					   .is_witness = true,

@@ -135,6 +135,7 @@ def simulation(name, preset, *args, built_by="build", timeout_s=3600, slow=False
 
 def injected_bugs(preset):
     return [simulation("planted", preset, "--planted", "tests/sim/planted.seeds", slow=True),
+            simulation("end-states", preset, "--end-states", "docs/guides/recovery.md"),
             simulation("volume-planted", preset, "--planted", "tests/volume_sim/planted.seeds")]
 
 
@@ -151,6 +152,7 @@ def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
              ("outage-simulation", 8000000, max(seeds // 16, 2)),
              ("sick-simulation", 9000000, max(seeds // 32, 2)),
              ("claim-simulation", 10000000, max(seeds // 64, 2)),
+             ("sequence-simulation", 11000000, max(seeds // 2, 2)),
              ("voters-simulation", 1, max(seeds // 6, 1)),
              ("volume-simulation", 1, volume_seeds)]
     if seeds >= 32:

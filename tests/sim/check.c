@@ -125,6 +125,8 @@ static void check_votes(struct world *w, unsigned node)
 	unsigned voters = 0, wanted = SIM_NODES > 3 ? node_policy(w->hosts[node].node)->voters : SIM_NODES;
 	struct consensus_view raft;
 
+	if (w->witness && w->dead && !w->is_wan) /* M29 */
+		wanted = 1;
 	consensus_view(w->hosts[node].consensus, &raft);
 	for (size_t i = 0; i < raft.n_members; i++)
 		voters += raft.members[i].role == CONSENSUS_VOTER;

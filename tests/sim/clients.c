@@ -137,7 +137,10 @@ static void choose(struct world *w, struct op *o)
 static void client_event(struct world *w, struct event *e)
 {
 	struct op *o = last_op(w, e->a);
-	usec_t pause = 20 * USEC_PER_MS + sim_random(w, (w->is_wan || w->outages ? 120 : 1) * USEC_PER_SEC);
+	usec_t pause = 20 * USEC_PER_MS + sim_random(w, (w->is_wan || w->outages ? 120
+							 : w->sequences          ? 15
+										 : 1) *
+								USEC_PER_SEC);
 	struct event *next = sim_after(w, pause, client_event, OWNER_WORLD, 0);
 
 	next->a = e->a;

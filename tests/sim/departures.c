@@ -3,7 +3,7 @@
  * The only voter loses power while it stores an entry (M28). After the healing, one member fails and a node leaves: the
  * last one must keep its lease, also get it again after its own power loss, and hand back all votes. */
 #include "agent/node/departure.h"
-#include "tests/sim/world.h"
+#include "tests/sim/sequences.h"
 
 #define LOOK_EVERY (50 * USEC_PER_MS)
 #define CUT_AFTER  (20 * USEC_PER_MS)  /* enough for an entry to reach a standby */
@@ -76,6 +76,8 @@ usec_t sim_departures_append(struct world *w, unsigned node, bool is_change)
 
 void sim_departures_start(struct world *w)
 {
+	if (w->departs && w->seed >= SIM_SEQUENCE_SEEDS)
+		sim_set_policy(w, "vote-handover-after", "5s");
 	if (w->departs)
 		sim_after(w, 5 * USEC_PER_SEC, random_event, OWNER_WORLD, 0);
 }
@@ -133,6 +135,8 @@ void sim_departures_run(struct world *w)
 
 	if (!w->departs || w->violation)
 		return;
+	if (w->witness) /* or the survivor would keep the votes while a member is away (M29, M30) */
+		sim_set_policy(w, "vote-handover", "never");
 	leaver = 1 + (unsigned)sim_random(w, 2);
 	survivor = 3 - leaver;
 	first = sim_chance(w, 500) ? leaver : 3;

@@ -287,7 +287,7 @@ static void propose_event(struct world *w, struct event *e)
 
 static void isolate_event(struct world *w, struct event *e)
 {
-	if (!w->healing && !w->outages)
+	if (!w->healing && !w->sequences && !w->outages)
 		sim_isolate(w, e->node, 3 * USEC_PER_SEC + sim_random(w, 6 * USEC_PER_SEC));
 }
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Kept replicas (V36). After a history has healed, all nodes lose power twice. If they return within COLD_WAIT, every
- * replica resyncs automatically. If one returns later, the VMs run without it and its replicas stay untouched. */
+ * replica resyncs automatically. If one returns later, the VMs run without it. Its replicas then resync too, or stay
+ * untouched if the placement policy says so. */
 #include "tests/sim/disks.h"
+#include "tests/sim/sequences.h"
 
 #define RECOVERY (25 * USEC_PER_SEC)
 
@@ -20,8 +22,7 @@ static bool is_kept(struct world *w, unsigned vm, unsigned node)
 	return r && store_replica_is_kept(r);
 }
 
-/* As an administrator who chooses the current data. */
-static void release_all(struct world *w)
+void sim_late_release(struct world *w)
 {
 	for (unsigned vm = 0; vm < SIM_VMS; vm++)
 		for (unsigned node = 1; node <= SIM_NODES; node++) {
@@ -48,10 +49,10 @@ static void cut_power(struct world *w, unsigned last)
 	}
 }
 
-static void return_in_time(struct world *w, unsigned last)
+static void return_and_resync(struct world *w, unsigned last, usec_t delay)
 {
 	cut_power(w, last);
-	run_for(w, sim_random(w, RECOVERY));
+	run_for(w, delay);
 	sim_machine_boot(w, last);
 	run_for(w, RECOVERY);
 	for (unsigned vm = 0; vm < SIM_VMS; vm++)
@@ -80,8 +81,16 @@ static void return_late(struct world *w, unsigned last)
 
 void sim_late_run(struct world *w)
 {
-	release_all(w); /* a power cut during a takeover may have kept one */
-	return_in_time(w, 1 + (unsigned)sim_random(w, SIM_NODES));
-	return_late(w, 1 + (unsigned)sim_random(w, SIM_NODES));
-	release_all(w);
+	sim_late_release(w); /* a power cut during a takeover may have kept one */
+	unsigned last = 1 + (unsigned)sim_random(w, SIM_NODES);
+
+	return_and_resync(w, last, sim_random(w, RECOVERY));
+	last = 1 + (unsigned)sim_random(w, SIM_NODES);
+	if (w->seed % 64 == 48) {
+		return_and_resync(w, last, COLD_WAIT + RECOVERY);
+		return;
+	}
+	sim_set_policy(w, "late-replicas", "keep");
+	return_late(w, last);
+	sim_late_release(w);
 }

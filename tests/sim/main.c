@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge-sim: runs seeds of the cluster simulator, and proves that it would catch the planted bugs. */
-#include "tests/sim/world.h"
+#include "tests/sim/sequences.h"
 
 #include <getopt.h>
 #include <stdio.h>
@@ -86,6 +86,12 @@ static const char *const bugs[] = {
 	"believe_accuser",
 	"impatient",
 	"unstored",
+	"fixed_votes",
+	"idle_keeper",
+	"outdated_keeper",
+	"votes_stay",
+	"no_notice",
+	"keep_late",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -190,6 +196,8 @@ static void begin(struct world *w, uint64_t seed, bool verbose)
 		choose_outages(w, seed);
 	else if (seed / 1000000 == SIM_CLAIM_SEEDS / 1000000)
 		w->claims = w->migrates = w->disks = true;
+	else if (seed / 1000000 == SIM_SEQUENCE_SEEDS / 1000000)
+		sim_sequences_choose(w);
 	else
 		choose_kind(w, seed);
 	sim_sick_reset();
@@ -263,6 +271,7 @@ static void run_faults(struct world *w)
 		sim_run(w, w->now + LOOK * USEC_PER_SEC);
 	}
 	sim_outages_settle(w);
+	sim_votes_settle(w);
 	if (!w->violation)
 		sim_check_end(w);
 	if (!w->violation)
@@ -281,6 +290,8 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 		sim_sick_run(w);
 	else if (w->outages)
 		sim_outages_run(w);
+	else if (w->sequences)
+		sim_sequences_run(w);
 	else
 		run_faults(w);
 	end(w);
@@ -390,6 +401,8 @@ static int usage(FILE *to)
 		"usage: kedge-sim [--seed N] [--step N] [--seeds COUNT] [--box SECONDS] [--bug NAME] [--verbose]\n"
 		"       kedge-sim --planted FILE      replay the recorded seeds of all planted bugs\n"
 		"       kedge-sim --wan [--seed N] [--seeds COUNT]   an hour at 500 ms and 5 %% loss per seed\n"
+		"       kedge-sim --end-states FILE   compare the manual's table of what needs a person with the "
+		"simulator's\n"
 		"From seed 2000000 on, one node is a witness, and the timing profile changes at random.\n"
 		"From seed 3000000 on, the leader fails while syncs take up to 1 s.\n"
 		"From seed 4000000 on, each agent has a service loop that stalls.\n"
@@ -397,6 +410,7 @@ static int usage(FILE *to)
 		"From seed 6000000 on, starts fail or hang, or guests crash, on some nodes for good.\n"
 		"From seed 7000000 on, nodes are drained and powered off while a member is away.\n"
 		"From seed 8000000 on, one node loses its links ten times for 4 s.\n"
+		"From seed 11000000 on, power, line and members are lost and return, up to four times.\n"
 		"Each seed is a cluster of %d nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SIM_NODES, SECONDS, HEAL);
@@ -408,11 +422,17 @@ static int usage(FILE *to)
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {{"seed", 1, 0, 's'},    {"seeds", 1, 0, 'n'},
-						{"box", 1, 0, 'b'},     {"bug", 1, 0, 'p'},
-						{"step", 1, 0, 't'},    {"planted", 1, 0, 'r'},
-						{"verbose", 0, 0, 'v'}, {"help", 0, 0, 'h'},
-						{"wan", 0, 0, 'w'},     {0}};
+	static const struct option options[] = {{"seed", 1, 0, 's'},
+						{"seeds", 1, 0, 'n'},
+						{"box", 1, 0, 'b'},
+						{"bug", 1, 0, 'p'},
+						{"step", 1, 0, 't'},
+						{"planted", 1, 0, 'r'},
+						{"verbose", 0, 0, 'v'},
+						{"help", 0, 0, 'h'},
+						{"wan", 0, 0, 'w'},
+						{"end-states", 1, 0, 'e'},
+						{0}};
 	struct world *w = xcalloc(1, sizeof *w);
 	uint64_t first = 1, step = 1, count = 0, n;
 	unsigned box = 0;
@@ -440,6 +460,9 @@ int main(int argc, char **argv)
 			c = replay(w, optarg);
 			free(w);
 			return c;
+		case 'e':
+			free(w);
+			return sim_end_states_check(optarg);
 		case 'w':
 			is_wan = true;
 			break;

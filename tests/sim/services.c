@@ -174,7 +174,7 @@ void sim_service_start(struct world *w, struct host *h)
 				       .describe = describe_cb,
 				       .adopt = adopt_cb};
 
-	if (w->seed < SIM_SERVICE_SEEDS || w->prepares || w->departs || w->is_sick || w->claims)
+	if (w->seed < SIM_SERVICE_SEEDS || w->prepares || w->departs || w->is_sick || w->claims || w->sequences)
 		return;
 	config.ctx = h->service = xcalloc(1, sizeof *h->service);
 	*h->service = (struct sim_service){.w = w, .h = h, .bridge = bridge_new(&config)};

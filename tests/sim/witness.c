@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Two nodes and a witness: changes of the timing profile, what the witness stores, and slow links that lose packets. */
-#include "tests/sim/world.h"
+#include "tests/sim/sequences.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -128,6 +128,7 @@ void sim_wan_run(struct world *w, unsigned seconds)
 
 	w->faults = (struct faults){0};
 	sim_run(w, 2 * USEC_PER_SEC);
+	sim_set_policy(w, "vote-handover", "never");
 	set_profile(w, TIMING_WAN);
 	sim_run(w, 3 * USEC_PER_SEC);
 	w->is_wan = true;

@@ -24,6 +24,7 @@
 #define SIM_OUTAGE_SEEDS    8000000  /* and from here on, outages.c */
 #define SIM_SICK_SEEDS      9000000  /* and from here on, one node has a bad port (sick.c) */
 #define SIM_CLAIM_SEEDS     10000000 /* and from here on, half of the volumes are claims */
+#define SIM_SEQUENCE_SEEDS  11000000 /* and from here on, sequences.c */
 
 struct world;
 struct event;
@@ -217,6 +218,8 @@ struct world {
 	bool departs;                /* with departures.c */
 	bool is_sick, is_sick_alone; /* with sick.c; without other faults */
 	bool outages;                /* with outages.c */
+	bool sequences;              /* with sequences.c */
+	bool has_policy;             /* that of sim_set_policy() is stored */
 	bool pools;                  /* with pools.c */
 	bool folders;                /* are put back, moved and copied */
 	bool forgets;                /* so many of them that changes may be lost */
@@ -370,6 +373,8 @@ void sim_pools_check_end(struct world *w);
 
 /* ---- late.c ---- */
 void sim_late_run(struct world *w);
+/* Discards all kept replicas, as an administrator who chooses the current data. */
+void sim_late_release(struct world *w);
 
 /* ---- folders.c ---- */
 void sim_folders_start(struct world *w);
