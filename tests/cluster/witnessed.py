@@ -103,7 +103,7 @@ class Witnessed(harness.Cluster):
         if i == WITNESS:
             return status["quorum"] and status["links"] == 2
         return (status["quorum"] and [n["state"] for n in status["nodes"]] == ["up"] * 3
-                and status["may_fail"] is not None and not status["may_fail"].startswith("No node"))
+                and status["may_fail"] is not None and not status["may_fail"].startswith(("No node", "Only node")))
 
     def wait_formed(self, timeout=60):
         self.wait_for(lambda: all(self.is_formed(i) for i in (1, 2, WITNESS)), timeout, "all three members vote")

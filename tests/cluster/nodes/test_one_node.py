@@ -48,7 +48,9 @@ class Pair(harness.ClusterCase):
 
 class Votes(Pair):
     def test_the_leader_leaves_and_all_votes_return(self):
+        """With the default policy, the survivor would remain the only voter until the witness is back (M30)."""
         c = self.c
+        c.apply(1, "kind: placement-policy\nname: default\nvote-handover: node-down\n")
         leaver = c.wait_for(c.leader, 30, "there is a leader")
         survivor = 3 - leaver
         self.lose(WITNESS, leaver)
@@ -126,6 +128,8 @@ class Guests(Pair):
 
     def test_status_without_a_quorum(self):
         c = self.c
+        c.apply(1, "kind: placement-policy\nname: default\nvote-handover: never\n")
+        self.addCleanup(lambda: c.command(1, "placement-policy", "set", "default", "vote-handover=always"))
         owner = self.create_till()
         other = 3 - owner
         c.kill_node(WITNESS)

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Kept replicas (V36). After an outage of all nodes, n2 is rolled back to a snapshot and n3 returns after COLD_WAIT.
 
-n1 was shut down in order. All cases share this one outage, each with its own volume."""
+n1 was shut down in order, and the policy keeps late replicas. All cases share this one outage, each with its own volume."""
 import os
 import shutil
 import signal
@@ -67,6 +67,7 @@ class LateNode(harness.ClusterCase):
     def setUpClass(cls):
         c = cls.cluster = Cluster(3, name=cls.__name__, own_disks=True)
         c.wait_for(c.has_room, DEADLINE, "all nodes accept volumes")
+        c.apply(1, "kind: placement-policy\nname: default\nlate-replicas: keep\n")
         for name, node in dict(EXPORTS, unused=2).items():
             c.apply(1, "kind: volume\nname: %s\nsize: 16MiB\nreplicas: 2\nnodes: [n%d, n3]\n" % (name, node))
         for name, node in EXPORTS.items():

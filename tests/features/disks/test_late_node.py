@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""After a power cut: a late node gets its replicas back (V73), and replicas are compared early (V74)."""
+"""After a power cut: a late node gets its replicas back (V36, V73), and replicas are compared early (V74)."""
 import disks
 import encrypted
 import harness
@@ -10,8 +10,37 @@ from faulty_disks import MIB
 from moving_disks import NEW, OLD
 
 
+class ByDefault(moving_disks.Case):
+    """The cold start waits two minutes for n3, whose pool has no space for a second copy."""
+
+    slow = True
+
+    def test_it_resyncs_in_place(self) -> None:
+        self.begin(harness.NoGuests(3, name="late-resync"), 2, 3)
+        c = self.c
+        self.create("full", 2, 3, fields="size: 200MiB")
+        self.insist("volume export full --node n2 --wait")
+        uri = "nbd+unix:///full?socket=%s/run/nbd.sock" % c.node(2).dir
+        pools.run("qemu-io", "-f", "raw", "-c", "write -P %d 0 200M" % OLD, "-c", "flush", uri)
+        self.wait_whole("full")
+        c.stop(2)
+        for i in (3, 2):
+            self.unplug(i)
+        self.plug(2, 2)
+        c.wait_for(lambda: disks.in_sync(c, 1, "full") == ["n2"], 120 + pools.DEADLINE, "the cold start", poll=2)
+        self.exported_io(2, "full", "write", NEW)
+        self.plug(3, 3)
+        self.wait_whole("full")
+        self.assertNotIn("is kept", c.command(1, "events").stdout)
+        self.assertEqual(self.unused(3), [])
+        self.insist("volume unexport full")
+        self.io(3, "full", "read", NEW)
+
+
 class LateNode(moving_disks.Case):
-    """The cold start waits two minutes for n3. Its pool is 90% provisioned. It has space for a second copy of the
+    """The policy keeps late replicas. The cold start waits two minutes for n3.
+
+    Its pool is 90% provisioned. It has space for a second copy of the
     data of `large`, but neither for its size nor for the data of `full`."""
 
     slow = True
@@ -19,6 +48,7 @@ class LateNode(moving_disks.Case):
     def test_it_needs_no_administrator(self) -> None:
         self.begin(harness.NoGuests(3, name="late-node"), 2, 3)
         c = self.c
+        c.apply(1, "kind: placement-policy\nname: default\nlate-replicas: keep\n")
         self.addCleanup(encrypted.enable(c).close)
         volumes = {"plain": "size: 4MiB", "secret": "size: 4MiB, encrypted: true", "large": "size: 150MiB",
                    "full": "size: 165MiB"}

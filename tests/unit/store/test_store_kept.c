@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which replicas a takeover keeps (V36), and which ones resync automatically. */
 #include "tests/unit/store/store_help.h"
+#include "base/features.h"
 #include "store/levels.h"
 
 #include <setjmp.h>
@@ -162,6 +163,28 @@ static void only_the_last_orderly_shutdown_is_proof(void **)
 	}
 }
 
+static void late_replica_resyncs_unless_the_primary_is_behind(void **)
+{
+	static const struct {
+		struct engine_found found;
+		const char *states;
+	} cases[] = {
+		{{true, 3, 3, 0, 0}, "SOO"},
+		{{true, 2, 3, 0, 0}, "SOO"},  /* it lost power between HELLO and ACTIVE */
+		{{true, 2, 2, 0, 0}, "SKK"},  /* the others were in sync in an epoch that it has never seen */
+		{{false, 0, 0, 0, 0}, "SKK"}, /* an older engine */
+	};
+	const struct command_volume_takeover cold = {
+		.id = ID, .kind = VOLUME_COLD, .epoch = 3, .node = 1, .silent = true, .resyncs_late = true};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		create(FEATURE_LIVING_VOTES);
+		assert_int_equal(report(1, SECOND_BOOT, cases[i].found), 0);
+		assert_int_equal(apply(&f, &command_volume_takeover_type, &cold), 0);
+		assert_string_equal(states(), cases[i].states);
+	}
+}
+
 static void force_keeps_a_replica_that_was_in_sync_longer(void **)
 {
 	for (uint32_t forced = 2; forced <= 3; forced++) {
@@ -192,6 +215,7 @@ int main(void)
 		T(replica_removed_after_the_snapshot_is_kept),
 		T(replica_that_reports_a_later_epoch_is_kept),
 		T(only_the_last_orderly_shutdown_is_proof),
+		T(late_replica_resyncs_unless_the_primary_is_behind),
 		T(force_keeps_a_replica_that_was_in_sync_longer),
 		T(previous_level_is_unchanged),
 	};
