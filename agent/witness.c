@@ -261,8 +261,7 @@ static bool is_up_cb(void *agent, node_id_t node)
 
 static void open_node(struct agent *agent)
 {
-	const struct node_env env = {
-		.ctx = agent, .now = now_cb, .wall = wall_cb, .send = send_cb, .is_up = is_up_cb};
+	const struct node_env env = {.ctx = agent, .now = now_cb, .wall = wall_cb, .send = send_cb, .is_up = is_up_cb};
 	const struct node_config config = {.self = agent->config.id,
 					   .timing = agent->config.timing,
 					   .is_witness = true,

@@ -350,6 +350,7 @@ void node_step(struct node *n)
 	node_outage_step(n, &raft);
 	node_instances_step(n, &raft);
 	node_rehearsals_step(n);
+	votes_send_notice(n, &raft);
 	tell_info(n, &raft);
 }
 

@@ -205,7 +205,7 @@ struct leader_node {
 		node_set_t voters;
 		uint64_t index;
 		usec_t until;
-	} notice; /* of a witness without a leader (M32) */
+	} notice; /* of a member without a leader (M32) */
 };
 
 /* Disks of one VM among the volumes. */

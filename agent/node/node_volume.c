@@ -9,6 +9,7 @@
 #include "base/backoff.h"
 #include "base/features.h"
 #include "proto/resource/kinds/placement_policy.h"
+#include "store/volumes/rollback.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -229,7 +230,8 @@ static struct scheduler_disk view_of(const struct store_volume *v, const struct 
 							   .leaving = v->members[i].leaving,
 							   .closed = !(m->open & node_bit(v->members[i].node)),
 							   .broken = m->broken & node_bit(v->members[i].node),
-							   .kept = node_replica_is_kept(&v->members[i])};
+							   .kept = node_replica_is_kept(&v->members[i]) ||
+								   v->members[i].reported == STORE_LATE};
 	memcpy(d.nodes, v->nodes, sizeof v->nodes);
 	return d;
 }

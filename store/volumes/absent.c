@@ -4,6 +4,7 @@
 #include "store/volumes/absent.h"
 
 #include "store/internal.h"
+#include "store/volumes/rollback.h"
 
 #include <string.h>
 
@@ -109,7 +110,8 @@ bool store_replica_is_spared(const struct store_volume *v, const struct store_re
 /* Beside members that have lost power, it is kept: a cold start will continue without it (V36). */
 static struct absent record_of(const struct store_volume *v, const struct store_replica *gone)
 {
-	struct absent a = {store_replica_is_kept(gone) ? ABSENT_KEPT : ABSENT_STALE, v->epoch, gone->seal.synced_epoch};
+	bool is_kept = store_replica_is_kept(gone) || gone->reported == STORE_LATE;
+	struct absent a = {is_kept ? ABSENT_KEPT : ABSENT_STALE, v->epoch, gone->seal.synced_epoch};
 
 	if (!gone->in_sync || store_replica_is_spared(v, gone))
 		return a;

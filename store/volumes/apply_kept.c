@@ -2,10 +2,13 @@
  * Kept replicas (V36): which replicas a takeover must protect from a resync, and the evidence for that decision.
  *
  * Files that were rolled back to a snapshot look like files that lost power. A cold start therefore trusts the new
- * primary only for the epochs that its files prove. If they prove the last epoch in which a late replica was in sync,
- * only a rollback within that epoch could have lost a write, and the command says whether to guard against that.
- * tests/models/kept_model.cpp explores the rule. */
+ * primary only for the epochs that its files prove. A replica that merely missed the cold start is judged as if it had
+ * been in time: by the epochs in its own files, once it reports them. A cautious cold start keeps it regardless, to
+ * guard against a rollback within one epoch. tests/models/kept_model.cpp explores the rule. */
 #include "store/internal.h"
+#include "store/volumes/rollback.h"
+
+#include <string.h>
 
 bool store_report_is_refused(const struct store *s, const struct store_replica *m,
 			     const struct command_volume_report *c)
@@ -51,25 +54,43 @@ static bool may_be_newer(const struct store_replica *other, const struct store_o
 	return other->seal.synced_epoch >= primary->active_epoch + primary->complete;
 }
 
-/* Checks that nothing but its absence speaks for keeping @other: the files of @primary are its own, and have seen every
- * epoch in which @other was in sync. */
-static bool is_only_late(const struct store_replica *other, const struct store_replica *primary)
-{
-	if (!primary->opening.known || primary->seal.state >= ENGINE_SEAL_COPIED || other->lost ||
-	    store_replica_lost_power(other) || PLANTED(keep_late))
-		return false;
-	return other->seal.synced_epoch <= primary->opening.promised_epoch;
-}
-
-static bool must_keep(const struct store_replica *other, const struct store_replica *primary,
-		      const struct command_volume_takeover *c)
+static bool must_keep(const struct store_replica *other, const struct store_replica *primary, uint32_t kind)
 {
 	if (other == primary || other->incarnation == 0 || other->leaving || store_replica_is_kept(other))
 		return false;
-	if (c->kind == VOLUME_FORCE) /* the same log entry marks those that are in sync, at any level */
+	if (kind == VOLUME_FORCE) /* the same log entry marks those that are in sync, at any level */
 		return !other->in_sync && other->seal.synced_epoch > primary->seal.synced_epoch;
-	return c->kind == VOLUME_COLD && may_be_newer(other, &primary->opening) &&
-	       !(c->resyncs_late && is_only_late(other, primary));
+	return kind == VOLUME_COLD && may_be_newer(other, &primary->opening);
+}
+
+/* Checks that nothing but its absence speaks for keeping @other: it has not reported since it was in sync, and the
+ * files of @primary are no copy. */
+static bool is_only_late(const struct store_replica *other, const struct store_replica *primary)
+{
+	return primary->opening.known && primary->seal.state < ENGINE_SEAL_COPIED && !other->lost &&
+	       (other->reported == other->incarnation || other->reported == STORE_LATE) && !PLANTED(keep_late);
+}
+
+/* Leaves the verdict to the next REPORT of @m if the row has epochs that @primary has never seen. Usually nobody has
+ * seen them, because the power failed before the engines learned of them. */
+static void await_report(struct store_replica *m, const struct store_opening *primary)
+{
+	if (m->seal.synced_epoch <= primary->promised_epoch)
+		return;
+	m->in_sync = false;
+	m->reported = STORE_LATE;
+	m->seal.synced_epoch = primary->promised_epoch;
+}
+
+static void keep(struct store *s, const struct store_volume *v, struct store_replica *m)
+{
+	struct store_node node = {0};
+
+	m->in_sync = false;
+	m->reported = STORE_KEPT;
+	(void)store_node(s, m->node, &node);
+	store_event_add(s, "volume", v->name,
+			"the replica on %s is kept: it may hold writes that the new primary lacks", node.name);
 }
 
 void store_keep_replicas(struct store *s, struct store_volume *v, const struct command_volume_takeover *c)
@@ -78,16 +99,24 @@ void store_keep_replicas(struct store *s, struct store_volume *v, const struct c
 
 	if (s->level < FEATURE_KEPT_REPLICAS || v->filling || PLANTED(overwrite_late))
 		return;
-	for (size_t i = 0; i < v->n_members; i++) {
-		struct store_replica *m = &v->members[i];
-		struct store_node node = {0};
-
-		if (!must_keep(m, primary, c))
+	for (struct store_replica *m = v->members; m < v->members + v->n_members; m++) {
+		if (!must_keep(m, primary, c->kind))
 			continue;
-		m->in_sync = false;
-		m->reported = STORE_KEPT;
-		(void)store_node(s, m->node, &node);
-		store_event_add(s, "volume", v->name,
-				"the replica on %s is kept: it may hold writes that the new primary lacks", node.name);
+		if (c->kind == VOLUME_COLD && c->resyncs_late && is_only_late(m, primary))
+			await_report(m, &primary->opening);
+		else
+			keep(s, v, m);
 	}
+}
+
+/* A replica that has kept power reports the epochs of its opening, which prove nothing. */
+bool store_keep_late_replica(struct store *s, const struct store_volume *v, struct store_replica *m,
+			     const struct command_volume_report *c)
+{
+	if (m->in_sync || m->reported != STORE_LATE || c->releases_kept || strcmp(m->replica, c->replica) != 0)
+		return false;
+	if (c->found.known && c->incarnation != m->incarnation && c->found.active_epoch <= m->seal.synced_epoch)
+		return false;
+	keep(s, v, m);
+	return true;
 }

@@ -3,6 +3,7 @@
  * the epoch.
  */
 #include "store/internal.h"
+#include "store/volumes/rollback.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -316,6 +317,10 @@ void store_apply_volume_report(struct store *s, const struct command_volume_repo
 	}
 	if (store_report_is_refused(s, m, c)) {
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s': the replica on node %u is retained", v.name, c->node);
+		return;
+	}
+	if (store_keep_late_replica(s, &v, m, c)) {
+		store_volume_put(s, &v);
 		return;
 	}
 	if (!relocate(s, &v, m, c->pool) && strcmp(m->replica, c->replica) == 0 && m->reported == c->incarnation &&

@@ -28,4 +28,12 @@ void store_report_forgotten_files(const struct store_volume *v, const struct sto
 struct command_volume_report store_report_for(const struct store_volume *v, const struct store_replica *r,
 					      uint64_t incarnation);
 
+/* Like STORE_KEPT, an incarnation that no engine has. A cold start has passed over the replica, and its next REPORT
+ * decides whether it is kept (V36). */
+#define STORE_LATE 4
+
+/* store/volumes/apply_kept.c: keeps the late replica @m if @c shows that it may be newer. Returns whether it did. */
+bool store_keep_late_replica(struct store *s, const struct store_volume *v, struct store_replica *m,
+			     const struct command_volume_report *c);
+
 #endif

@@ -27,7 +27,7 @@ struct Replica {
 	Files found; // as the engine found them when it opened them
 	uint8_t up, openings;
 	// the store's row
-	uint8_t in_sync, kept, lost, incarnation, reported, seal, synced, active, promised, complete;
+	uint8_t in_sync, kept, late, lost, incarnation, reported, seal, synced, active, promised, complete;
 };
 
 struct State {
@@ -111,6 +111,11 @@ void report(State s, int i)
 {
 	Replica &r = s.r[i];
 
+	if (r.late) {
+		r.kept = (r.files.incarnation == r.incarnation && option != "keptpower") ||
+			 (r.found.active > r.synced && option != "noevidence");
+		r.late = 0;
+	}
 	if (r.reported != r.files.incarnation) {
 		r.reported = r.files.incarnation;
 		r.active = r.found.active;
@@ -217,7 +222,7 @@ void primary_steps(State s)
 
 		if (i == s.primary)
 			continue;
-		if (s.r[i].up && !s.r[i].kept)
+		if (s.r[i].up && !s.r[i].kept && (!s.r[i].late || option == "unjudged"))
 			resync(s, i);
 		without.r[i].in_sync = 0;
 		without.epoch++;
@@ -232,7 +237,7 @@ void appoint(State s, int i, const char *what)
 {
 	s.primary = static_cast<uint8_t>(i);
 	s.r[i].in_sync = 1;
-	s.r[i].kept = 0;
+	s.r[i].kept = s.r[i].late = 0;
 	for (Replica &r : s.r)
 		r.lost = 0;
 	s.r[i].incarnation = s.r[i].reported;
@@ -240,7 +245,7 @@ void appoint(State s, int i, const char *what)
 	step(s, what, i);
 }
 
-bool cold_keeps(const Replica &b, const Replica &x, bool resyncs_late)
+bool cold_keeps(const Replica &b, const Replica &x)
 {
 	int first_missing = b.active + b.complete;
 
@@ -250,8 +255,6 @@ bool cold_keeps(const Replica &b, const Replica &x, bool resyncs_late)
 		return x.active > b.promised && option != "nonewer";
 	if (option == (x.in_sync ? "nosilent" : "noremoved") || (b.complete && option == "anyepoch"))
 		return false;
-	if (resyncs_late && !x.lost && option != "needless")
-		return x.synced > b.promised && option != "noevidence";
 	return x.synced >= first_missing;
 }
 
@@ -264,15 +267,21 @@ void cold(State s, int i, bool resyncs_late)
 
 		if (k == i)
 			continue;
-		bool keeps = cold_keeps(b, x, resyncs_late), has_more = x.files.written > b.files.written;
+		bool keeps = cold_keeps(b, x), has_more = x.files.written > b.files.written;
+		bool is_only_late = resyncs_late && keeps && !x.kept && !x.lost && x.reported == x.incarnation;
 
-		if (resyncs_late && keeps && is_good(x) && !s.rolled_back && b.promised == s.epoch)
+		if (is_only_late && option != "needless") {
+			// The limit of that setting: the snapshot is of the epoch in which the late replica wrote last.
+			if (has_more && x.files.active <= b.promised && option != "sameepoch")
+				return;
+			x.late |= x.synced > b.promised;
+			x.synced = std::min(x.synced, b.promised);
+		} else {
+			x.kept |= keeps;
+			x.late &= !x.kept;
+		}
+		if (is_only_late && x.kept)
 			fail("is kept only because it is late", k);
-		// The limit of that setting: the snapshot is of the last epoch in which the late replica was in sync.
-		if (has_more && !x.kept && !keeps && cold_keeps(b, x, false) && x.synced <= b.promised &&
-		    option != "sameepoch")
-			return;
-		x.kept |= keeps;
 		x.in_sync = x.in_sync && !x.kept && !x.lost && !is_good(x);
 		rescues += x.kept && has_more;
 		if (!x.in_sync)
@@ -340,7 +349,7 @@ int main(int argc, char **argv)
 	const std::set<std::string> known = {"",         "nosilent",   "noremoved", "nonewer",
 					     "noforce",  "latereport", "anyseal",   "anyincarnation",
 					     "anyepoch", "through",    "together",  "nolost",
-					     "needless", "noevidence", "sameepoch"};
+					     "needless", "noevidence", "sameepoch", "keptpower", "unjudged"};
 
 	option = argc == 5 ? argv[4] : "";
 	if (argc < 4 || argc > 5 || !known.count(option))

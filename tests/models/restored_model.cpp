@@ -139,12 +139,13 @@ bool may_rejoin(const State &s, int i, int b)
 // @is_complete: b was shut down in order, under the seal that the image has.
 void cold(const State &s, int b, bool is_complete, bool resyncs_late = false)
 {
-	int first_missing = resyncs_late ? s[PROMISED + b] + 1 : s[ACTIVE + b] + is_complete;
 	State to = s;
 
 	for (int i = 0; i < REPLICAS; i++) {
-		bool is_kept = in(s[IN_SYNC], i) && (in(s[SILENT], i) ? s[EPOCH] >= first_missing
-								      : s[ACTIVE + i] > s[PROMISED + b]); // V36
+		bool is_newer = s[ACTIVE + i] > s[PROMISED + b];
+		bool is_late_kept = resyncs_late ? s[EPOCH] > s[PROMISED + b] && is_newer
+						 : s[EPOCH] >= s[ACTIVE + b] + is_complete;
+		bool is_kept = in(s[IN_SYNC], i) && (in(s[SILENT], i) ? is_late_kept : is_newer); // V36
 
 		if (i == b)
 			continue;

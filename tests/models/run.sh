@@ -93,7 +93,7 @@ run 0 volume_model N=2 W=1 F=1 C=0 P=1 R=1 E=3 out=1 keepjoin=1
 run 0 kept_model 2 4 2
 run 0 kept_model 3 3 1
 for switch in nosilent noremoved nolost nonewer latereport anyseal anyincarnation through together needless noevidence \
-	sameepoch; do
+	sameepoch keptpower unjudged; do
 	run 1 kept_model 2 3 2 $switch
 done
 run 1 kept_model 2 4 2 anyepoch

@@ -13,8 +13,7 @@
 
 static bool has_defects(const struct world *w)
 {
-	return w->seed >= SIM_BROKEN_SEEDS && !w->departs && !w->outages && !w->is_sick && !w->claims &&
-	       !w->sequences;
+	return w->seed >= SIM_BROKEN_SEEDS && !w->departs && !w->outages && !w->is_sick && !w->claims && !w->sequences;
 }
 
 static bool has_bad_vm(const struct world *w)

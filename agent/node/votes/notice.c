@@ -2,10 +2,12 @@
  * Tells a node without a leader that the votes were handed over in its absence (docs/internals/members.md, M32).
  *
  * Such a node still counts three voters, and reaches two of them if the witness is up. But the witness has a longer
- * log and no vote, so neither is ever elected. The witness therefore repeats the voters that it knows. They decide what
- * status says and whether a recovery is accepted, and never an election or a lease. */
+ * log and no vote, so neither is ever elected. Each member without a leader therefore repeats the voters that it
+ * knows. They decide what status says and whether a recovery is accepted, and never an election or a lease. */
 #include "agent/node/votes/votes.h"
 #include "agent/node/votes/votes_internal.h"
+
+#include "base/features.h"
 
 #define NOTICE_LASTS (5 * INFO_EVERY)
 
@@ -29,9 +31,10 @@ void votes_send_notice(struct node *n, const struct consensus_view *raft)
 	usec_t now = n->env.now(n->env.ctx);
 	struct peer_node_info notice;
 
-	CHECK(n->config.is_witness);
-	if (raft->n_members != 3 || count(voters_of(raft)) == 3 || now < n->next_info || PLANTED(no_notice) ||
-	    (raft->leader && n->env.is_up(n->env.ctx, raft->leader)))
+	if (!n->config.is_witness && store_level(n->config.store) < FEATURE_LIVING_VOTES)
+		return;
+	if (raft->is_leader || raft->n_members != 3 || count(voters_of(raft)) == 3 || now < n->next_info ||
+	    PLANTED(no_notice) || (raft->leader && n->env.is_up(n->env.ctx, raft->leader)))
 		return;
 	notice = n->info;
 	notice.voters = voters_of(raft);

@@ -14,7 +14,7 @@ bool votes_survey(struct node *n, const struct consensus_view *raft, struct hand
 
 /* ---- notice.c ---- */
 
-/* On a witness, in every turn. */
+/* On every member, in every turn. */
 void votes_send_notice(struct node *n, const struct consensus_view *raft);
 /* False: @info is an ordinary report. */
 bool votes_receive_notice(struct node *n, node_id_t from, const struct peer_node_info *info);

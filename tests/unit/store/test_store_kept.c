@@ -163,24 +163,30 @@ static void only_the_last_orderly_shutdown_is_proof(void **)
 	}
 }
 
-static void late_replica_resyncs_unless_the_primary_is_behind(void **)
+/* Node 1 resumes alone, node 2 returns, and node 3 stays away. */
+static void late_replica_resyncs_unless_it_shows_a_later_epoch(void **)
 {
 	static const struct {
-		struct engine_found found;
+		struct engine_found primary, late;
+		uint64_t late_boot;
 		const char *states;
 	} cases[] = {
-		{{true, 3, 3, 0, 0}, "SOO"},
-		{{true, 2, 3, 0, 0}, "SOO"},  /* it lost power between HELLO and ACTIVE */
-		{{true, 2, 2, 0, 0}, "SKK"},  /* the others were in sync in an epoch that it has never seen */
-		{{false, 0, 0, 0, 0}, "SKK"}, /* an older engine */
+		{{true, 3, 3, 0, 0}, {true, 3, 3, 0, 0}, SECOND_BOOT, "SOO"},
+		{{true, 2, 3, 0, 0}, {true, 3, 3, 0, 0}, SECOND_BOOT, "SOO"}, /* cut between HELLO and ACTIVE */
+		{{true, 2, 2, 0, 0}, {true, 2, 2, 0, 0}, SECOND_BOOT, "SOO"}, /* no engine has seen the row's epoch */
+		{{true, 2, 2, 0, 0}, {true, 3, 3, 0, 0}, SECOND_BOOT, "SKO"}, /* the primary was rolled back */
+		{{true, 2, 2, 0, 0}, {true, 1, 1, 0, 0}, FIRST_BOOT, "SKO"},  /* or may be: this report is stale */
+		{{true, 2, 2, 0, 0}, {false, 0, 0, 0, 0}, SECOND_BOOT, "SKO"},
 	};
 	const struct command_volume_takeover cold = {
 		.id = ID, .kind = VOLUME_COLD, .epoch = 3, .node = 1, .silent = true, .resyncs_late = true};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		create(FEATURE_LIVING_VOTES);
-		assert_int_equal(report(1, SECOND_BOOT, cases[i].found), 0);
+		assert_int_equal(report(1, SECOND_BOOT, cases[i].primary), 0);
 		assert_int_equal(apply(&f, &command_volume_takeover_type, &cold), 0);
+		assert_string_equal(states(), "SOO");
+		assert_int_equal(report(2, cases[i].late_boot, cases[i].late), 0);
 		assert_string_equal(states(), cases[i].states);
 	}
 }
@@ -210,14 +216,10 @@ static void previous_level_is_unchanged(void **)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(unreachable_replica_is_kept_until_released),
-		T(failover_and_a_later_power_cut_keep_nothing),
-		T(replica_removed_after_the_snapshot_is_kept),
-		T(replica_that_reports_a_later_epoch_is_kept),
-		T(only_the_last_orderly_shutdown_is_proof),
-		T(late_replica_resyncs_unless_the_primary_is_behind),
-		T(force_keeps_a_replica_that_was_in_sync_longer),
-		T(previous_level_is_unchanged),
+		T(unreachable_replica_is_kept_until_released),    T(failover_and_a_later_power_cut_keep_nothing),
+		T(replica_removed_after_the_snapshot_is_kept),    T(replica_that_reports_a_later_epoch_is_kept),
+		T(only_the_last_orderly_shutdown_is_proof),       T(late_replica_resyncs_unless_it_shows_a_later_epoch),
+		T(force_keeps_a_replica_that_was_in_sync_longer), T(previous_level_is_unchanged),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
