@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader's surroundings in the tests of its decisions about a volume. */
 #include "tests/unit/node/node_volume_fixture.h"
+#include "proto/resource/kinds/placement_policy.h"
 
 struct fixture f;
 struct node *n;
@@ -214,6 +215,7 @@ int set_up(void **)
 	n->config.store = f.s;
 	n->config.timing = &timing_lan;
 	n->env = (struct node_env){.now = now_cb, .page_now = now_cb, .wall = wall_cb};
+	n->rules.policy = xcalloc(1, sizeof *n->rules.policy);
 	n->volumes = xcalloc(VOLUMES_MAX, sizeof *n->volumes);
 	n->disk_views = xcalloc(VOLUMES_MAX, sizeof *n->disk_views);
 	n->disks = xcalloc(VMS_MAX, sizeof *n->disks);
@@ -230,6 +232,7 @@ int tear_down(void **)
 		node_told_changed(n, i);
 	}
 	buf_free(&entries);
+	free(n->rules.policy);
 	free(n->volumes);
 	free(n->disk_views);
 	free(n->disks);
