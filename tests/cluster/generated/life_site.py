@@ -275,7 +275,8 @@ class Site:
                 continue
             yield f"alert {alert['code']}: {alert['text']}"
             self.follow_remedy(alert)
-        if not (status["may_fail"] or "").startswith(("No node", "Only node") if self.absent else "Any one node may fail."):
+        claims = ("No node", "Only node") if self.absent else "Any one node may fail."
+        if not (status["may_fail"] or "").startswith(claims):
             yield str(status["may_fail"])
         yield from (f"node {row['name']} is {row['state']}" for row in status["nodes"]
                     if (row["state"] == "up") == (self.c.node(row["name"]).number in self.absent))

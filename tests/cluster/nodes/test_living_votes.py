@@ -92,7 +92,7 @@ class WitnessAway(Case):
         c.start(WITNESS)
         c.put_secret(3 - keeper, "with-the-witness", "1")
         self.bring_back(keeper)
-        c.wait_for(lambda: c.command(1, "placement-policy", "set", "default", "vote-handover=always"), 30, "it is reset")
+        c.wait_for(lambda: c.command(1, "placement-policy", "set", "default", "vote-handover=always"), 30, "a reset")
 
 
 class OnlyVoterLost(Case):
