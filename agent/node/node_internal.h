@@ -585,8 +585,7 @@ void node_view(struct node *n, const struct consensus_view *raft, struct schedul
 	       struct scheduler_node **ret_nodes, struct scheduler_vm **ret_vms);
 bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint8_t *p, size_t len);
 
-/* ---- node_voters.c ---- */
-
+/* node_voters.c */
 /* The rows of the nodes were read again. */
 void node_members_refresh(struct node *n);
 /* As leader: start at most one change of Raft's members. */

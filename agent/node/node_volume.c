@@ -7,9 +7,6 @@
 #include "agent/node/pools.h"
 #include "agent/scheduler/disks.h"
 #include "base/backoff.h"
-#include "base/features.h"
-#include "proto/resource/kinds/placement_policy.h"
-#include "store/volumes/rollback.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +14,6 @@
 
 #define MEMBER_CHANGES  8 /* of a volume's members in a row, without a pause */
 #define MEMBER_WAIT_MAX (600 * USEC_PER_SEC)
-#define READMITTED_FOR  (86400 * USEC_PER_SEC)
 /* A node that died counts as up until its lease is not fresh any more. What is given up rests on others that live: they
  * must have renewed theirs since (P3). */
 #define DROP_AFTER(timing) (3 * (timing)->fresh)
@@ -230,8 +226,7 @@ static struct scheduler_disk view_of(const struct store_volume *v, const struct 
 							   .leaving = v->members[i].leaving,
 							   .closed = !(m->open & node_bit(v->members[i].node)),
 							   .broken = m->broken & node_bit(v->members[i].node),
-							   .kept = node_replica_is_kept(&v->members[i]) ||
-								   v->members[i].reported == STORE_LATE};
+							   .kept = node_replica_may_be_newer(&v->members[i])};
 	memcpy(d.nodes, v->nodes, sizeof v->nodes);
 	return d;
 }
@@ -335,16 +330,6 @@ void node_disks_of(const struct node *n, const struct store_vm *row, struct sche
 
 /* ---- takeovers ---- */
 
-/* Decides whether a COLD on @to may let late replicas resync (V36). A readmitted node may have been restored (M6). */
-static bool resyncs_late(const struct node *n, node_id_t to)
-{
-	usec_t readmitted_at = n->leader_nodes[to].readmitted_at;
-
-	return store_level(n->config.store) >= FEATURE_LIVING_VOTES &&
-	       strcmp(n->rules.policy->late_replicas, "keep") != 0 &&
-	       (!readmitted_at || now_of(n) - readmitted_at >= READMITTED_FOR);
-}
-
 /* Returns the number of bodies. */
 static uint32_t add_takeover(const struct node *n, size_t i, node_id_t to, bool confirmed, const char *reason,
 			     struct buf *bodies)
@@ -361,7 +346,7 @@ static uint32_t add_takeover(const struct node *n, size_t i, node_id_t to, bool 
 	(void)snprintf(c.reason, sizeof c.reason, "%s%s", reason, c.silent ? "; without the unreachable replicas" : "");
 	if (node_is_rollback_start(v, &c))
 		return node_add_rollback_start(v, c, bodies);
-	c.resyncs_late = c.kind == VOLUME_COLD && resyncs_late(n, to);
+	c.resyncs_late = c.kind == VOLUME_COLD && node_resyncs_late(n, to);
 	message_encode(&command_volume_takeover_type, &c, bodies);
 	return 1;
 }

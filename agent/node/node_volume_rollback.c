@@ -4,7 +4,28 @@
 #include "agent/node/node_volume_rollback.h"
 
 #include "agent/scheduler/disks.h"
+#include "base/features.h"
+#include "proto/resource/kinds/placement_policy.h"
 #include "store/volumes/rollback.h"
+
+#include <string.h>
+
+#define READMITTED_FOR (86400 * USEC_PER_SEC)
+
+/* A node that was readmitted may have been restored from an image (M6). */
+bool node_resyncs_late(const struct node *n, node_id_t to)
+{
+	usec_t readmitted_at = n->leader_nodes[to].readmitted_at;
+
+	return store_level(n->config.store) >= FEATURE_LIVING_VOTES &&
+	       strcmp(n->rules.policy->late_replicas, "keep") != 0 &&
+	       (!readmitted_at || n->env.now(n->env.ctx) - readmitted_at >= READMITTED_FOR);
+}
+
+bool node_replica_may_be_newer(const struct store_replica *r)
+{
+	return store_replica_is_kept(r) || r->reported == STORE_LATE;
+}
 
 static bool is_rolled_back(const struct store_volume *v)
 {

@@ -18,4 +18,10 @@ uint32_t node_add_rollback_start(const struct store_volume *v, struct command_vo
 /* The primary has yet to raise the epoch above its files'. A new member could prevent that. */
 bool node_is_catching_up(const struct store_volume *v);
 
+/* Decides whether a COLD on @to may let late replicas resync (V36). */
+bool node_resyncs_late(const struct node *n, node_id_t to);
+
+/* Checks whether @r is kept, or may be once it reports. */
+bool node_replica_may_be_newer(const struct store_replica *r);
+
 #endif

@@ -310,9 +310,9 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_REPLICA_KEPT] = {
 		.code = "replica-kept", .severity = ALERT_WARNING,
 		.cause = "The volume continued without a replica that may hold newer writes: after `kedge volume "
-			 "force`, or because it resumed after a power loss from files that may be older. That replica is "
-			 "neither used nor overwritten. It is [set aside](../guides/recovery-kept-replicas.md) and rebuilt "
-			 "if its pool has space for both copies.",
+			 "force`, or because it resumed after a power loss from files that may be older. That "
+			 "replica is neither used nor overwritten. It is [set "
+			 "aside](../guides/recovery-kept-replicas.md) and rebuilt if its pool has space for both copies.",
 		.remedy = "check the current data, and then run `kedge node discard-kept NODE`",
 		.resolved = "no longer has a kept replica",
 		.object_kind = "volume",

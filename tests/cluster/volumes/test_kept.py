@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Kept replicas (V36). After an outage of all nodes, n2 is rolled back to a snapshot and n3 returns after COLD_WAIT.
 
-n1 was shut down in order, and the policy keeps late replicas. All cases share this one outage, each with its own volume."""
+n1 was shut down in order, and the policy keeps late replicas. All cases share this one outage,
+each with its own volume."""
 import os
 import shutil
 import signal
