@@ -4,8 +4,7 @@
 #include "agent/node/node_volume_rollback.h"
 
 #include "agent/scheduler/disks.h"
-#include "base/features.h"
-#include "proto/resource/kinds/placement_policy.h"
+#include "proto/resource/resource.h"
 #include "store/volumes/rollback.h"
 
 #include <string.h>

@@ -13,9 +13,6 @@
  * rules. */
 #include "agent/node/votes/handover.h"
 
-#include "base/base.h"
-#include "base/planted.h"
-
 static bool leads_alone(const struct handover_site *s)
 {
 	return !s->peer.votes && !s->witness.votes;
@@ -65,10 +62,15 @@ static node_id_t keeper_without_witness(const struct handover_site *s)
 	return peer_outranks_leader(s) ? s->peer.node : s->leader.node;
 }
 
-node_id_t handover_keeper(const struct handover_site *s)
+static void check_site(const struct handover_site *s)
 {
 	CHECK(s->leader.is_present && s->witness.node);
 	CHECK(!(s->peer.is_present && s->peer.is_away) && !(s->witness.is_present && s->witness.is_away));
+}
+
+node_id_t handover_keeper(const struct handover_site *s)
+{
+	check_site(s);
 	if (s->policy == HANDOVER_NEVER || !s->leader.votes || PLANTED(fixed_votes))
 		return 0;
 	if (s->peer.is_present && s->witness.is_present) /* M31 */

@@ -4,7 +4,7 @@
 #ifndef KEDGE_NODE_VOTES_HANDOVER_H
 #define KEDGE_NODE_VOTES_HANDOVER_H
 
-#include "base/types.h"
+#include "base/base.h"
 
 enum handover_policy { HANDOVER_NEVER, HANDOVER_NODE_DOWN, HANDOVER_ALWAYS };
 

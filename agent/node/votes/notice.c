@@ -7,8 +7,6 @@
 #include "agent/node/votes/votes.h"
 #include "agent/node/votes/votes_internal.h"
 
-#include "base/features.h"
-
 #define NOTICE_LASTS (5 * INFO_EVERY)
 
 static node_set_t voters_of(const struct consensus_view *raft)

@@ -2,8 +2,7 @@
  * Collects what agent/node/votes/handover.h decides by, from the leader's leases, reports and applied state. */
 #include "agent/node/votes/votes_internal.h"
 
-#include "base/features.h"
-#include "proto/resource/kinds/placement_policy.h"
+#include "proto/resource/resource.h"
 
 #include <string.h>
 

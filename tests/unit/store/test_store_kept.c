@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which replicas a takeover keeps (V36), and which ones resync automatically. */
 #include "tests/unit/store/store_help.h"
-#include "base/features.h"
 #include "store/levels.h"
 
 #include <setjmp.h>
