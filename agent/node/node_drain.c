@@ -2,6 +2,7 @@
  * A draining node passes the leadership on and accepts no VMs. Guests that do not leave by live migration are shut
  * down, and each is placed elsewhere as soon as it has ended (L10, L16). */
 #include "agent/node/links_internal.h"
+#include "agent/node/votes/votes_internal.h"
 
 #include "base/shorten.h"
 

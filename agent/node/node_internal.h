@@ -9,6 +9,7 @@
 #include "agent/node/risk.h"
 #include "agent/node/shutdown.h"
 #include "agent/node/unreliable.h"
+#include "agent/node/votes/votes.h"
 
 #define MOVES_PER_STEP 8                   /* keeps a turn short */
 #define STOPPED_EVERY  (300 * USEC_PER_MS) /* a lost STOPPED is sent again */
@@ -201,11 +202,7 @@ struct leader_node {
 	usec_t next_verdict[UNRELIABLE_CAUSES];
 	uint64_t server;      /* of Raft */
 	usec_t readmitted_at; /* when this process saw that change (M6); 0: it has not */
-	struct {
-		node_set_t voters;
-		uint64_t index;
-		usec_t until;
-	} notice; /* of a member without a leader (M32) */
+	struct votes_notice notice;
 };
 
 /* Disks of one VM among the volumes. */
@@ -502,8 +499,6 @@ void node_migrations_step(struct node *n, const struct scheduler_view *view);
 /* node_drain.c */
 /* As leader: a node that is draining, stalled or badly connected passes the leadership on. */
 void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
-/* As leader: begin to pass the leadership to @server. False: that is not possible now. */
-bool node_pass_leadership(struct node *n, const struct consensus_view *raft, uint64_t server);
 
 /* node_rules.c */
 void node_rules_init(struct node *n);

@@ -6,6 +6,13 @@
 
 #include "agent/node/node.h"
 
+/* The voters that a member without a leader knows (M32). */
+struct votes_notice {
+	node_set_t voters;
+	uint64_t index; /* of its last entry */
+	usec_t until;
+};
+
 /* Returns the voters of the latest configuration that this node has or, without a leader, has been told of. */
 node_set_t votes_voters(const struct node *n);
 

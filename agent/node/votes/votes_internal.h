@@ -6,6 +6,11 @@
 #include "agent/node/node_internal.h"
 #include "agent/node/votes/handover.h"
 
+/* ---- agent/node/node_drain.c ---- */
+
+/* As leader: begin to pass the leadership to @server. False: that is not possible now. */
+bool node_pass_leadership(struct node *n, const struct consensus_view *raft, uint64_t server);
+
 /* ---- survey.c ---- */
 
 /* Describes the cluster as its leader sees it. False: it is not one or two nodes with a witness, or its level is too
