@@ -244,8 +244,9 @@ export type ClusterStatus = {
   cluster: string; id: string; term: number; leader: string | null; quorum: boolean; removed: boolean; nodes: Node[];
   vms: VmStatus[]; volumes: VolumeStatus[]; problems: string[]; alerts: Alert[]; silences?: ListedSilence[];
   survives_node_failure?: boolean; failover?: 'yes' | 'unverified' | 'no' | null; may_fail: string | null;
-  node: string; applied: number; hash?: number; level: number; timing: string; level_rises: string | null;
-  level_waits_for: string[]; power?: PowerOperation | null; stale: boolean; outdated?: boolean;
+  survives_failure_of?: string[]; only_voter?: string | null; node: string; applied: number; hash?: number;
+  level: number; timing: string; level_rises: string | null; level_waits_for: string[]; power?: PowerOperation | null;
+  stale: boolean; outdated?: boolean;
 };
 
 export type ComplianceResult = {
