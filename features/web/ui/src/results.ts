@@ -980,7 +980,8 @@ export type PointJobId = {
 };
 
 export type PointList = {
-  points: Point[]; repositories: Repository[]; omitted: number; warnings: string[]; outdated?: boolean;
+  points: Point[]; repositories: Repository[]; omitted: number; next?: string | null; warnings: string[];
+  outdated?: boolean;
 };
 
 export type PolicyFix = {
