@@ -13,8 +13,8 @@ parts, which --only selects:
                   a prune grows more than the points do, or that of anything else more than 1.5 times.
 
 Each operation runs once, with none of its files in the page cache. `sent` is what the nodes send over their ports, or
-in `index` and `points` what kedge-backup exchanges with its directory. `read` is from disks, and includes the backup target.
-`memory` is the peak of all processes. Scheduled scrubs are off, and a requested one has no rate limit."""
+in `index` and `points` what kedge-backup exchanges with its directory. `read` is from disks, and includes the backup
+target. `memory` is the peak of all processes. Scheduled scrubs are off, and a requested one has no rate limit."""
 import glob
 import importlib
 import json
@@ -304,13 +304,16 @@ def amount(size: int) -> str:
 def show(title: str, sizes: list[int], rows: list[dict[str, Any]], unit: Callable[[int], str] = amount,
          floors: Sequence[float] = FLOORS) -> None:
     """Each cell has the figures for the two sizes."""
+    def figure(value: float) -> str:
+        return f"{value:.{int(value < 100) + int(value < 1 and floors != FLOORS)}f}"
+
     print(f"{title}: {' / '.join(map(unit, sizes))}")
-    print(" " * 21 + "".join(f"{heading:>14}" for heading in HEADINGS) + "   their ratios")
+    print(" " * 22 + "".join(f"{heading:>14}" for heading in HEADINGS) + "   their ratios")
     for name in rows[0]:
         cells = list(zip(*(row[name] for row in rows)))
         ratios = [max(cell[-1], floor) / max(cell[0], floor) for cell, floor in zip(cells, floors)]
-        text = "".join(" / ".join(f"{value:.{int(value < 100) + int(value < 1 and floors != FLOORS)}f}" for value in cell).rjust(14) for cell in cells)
-        print(f"  {name:19}{text} ", *(f"{ratio:4.1f}" for ratio in ratios), flush=True)
+        text = "".join(" / ".join(map(figure, cell)).rjust(14) for cell in cells)
+        print(f"  {name:20}{text} ", *(f"{ratio:4.1f}" for ratio in ratios), flush=True)
 
 
 def show_returns(returns: Sequence[dict[str, tuple[float, float]]]) -> None:

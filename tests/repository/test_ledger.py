@@ -79,7 +79,8 @@ class Ledger(SmallPages):
                     ("before", rng.choice(points).time)) if rng.random() < 0.4} | {"page": rng.choice([0, 1, 2, 7, 99])}
                 query["page"] = query["page"] or int(query.keys() <= {"page", "before"})
                 result = reader.run("list", **query)
-                self.assertEqual(([p.id for p in result.seen["point"]], result.omitted), selected(points, **query), query)
+                found = [p.id for p in result.seen["point"]], result.omitted
+                self.assertEqual(found, selected(points, **query), query)
                 self.assertEqual(result.latest, max(p.time for p in points))
             restore()
 

@@ -381,6 +381,11 @@ static void print_omitted(const struct msgpack_object *result)
 		print_warning("%llu older points are not shown; they can still be selected by time", omitted);
 }
 
+static bool is_paged(const struct args *args)
+{
+	return args->limit || option_value(args, "--before");
+}
+
 int command_backup_ls(const struct args *args, struct err *e)
 {
 	const char *vm = args->n_words ? args->words[0] : NULL;
@@ -388,7 +393,7 @@ int command_backup_ls(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	int rc;
 
-	if (!vm && (args->limit || option_value(args, "--before")))
+	if (!vm && is_paged(args))
 		return err_set(e, PROTO_E_INVALID, "backup ls: --limit and --before need a VM");
 	if (!vm && !option_value(args, "--target") && !args->cluster)
 		return list_summary(args, e);

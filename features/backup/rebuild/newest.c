@@ -41,9 +41,11 @@ static int compare_newest_first(const void *a, const void *b)
 	return (x->repository > y->repository) - (x->repository < y->repository);
 }
 
-/* Appends pointers to the older points of @repository that may have the disk to @ret. */
-static void add_older(const struct search *s, struct archive_repository *repository, struct buf *ret)
+/* Appends pointers to the older points of @repository that may have the disk to @ret, if @depth is unlimited. */
+static void add_older(const struct search *s, struct archive_repository *repository, size_t depth, struct buf *ret)
 {
+	if (depth < SIZE_MAX)
+		return;
 	archive_list_older(s->archive, repository, s->after);
 	for (size_t at = 0; at < repository->older.len; at += sizeof(struct archive_point)) {
 		struct archive_point *point = (void *)(repository->older.data + at);
@@ -63,8 +65,7 @@ static void list_candidates(const struct search *s, size_t depth, struct buf *re
 		    (repository->is_former && repository->recorded <= s->after))
 			continue;
 		archive_list(s->archive, repository);
-		if (depth == SIZE_MAX)
-			add_older(s, repository, ret);
+		add_older(s, repository, depth, ret);
 		if (s->has_moved && repository->doubt.until > s->after)
 			archive_raise(&s->best->doubt, &repository->doubt);
 		for (size_t k = 0; k < repository->n_points && (k < depth || k < EARLIER_POINTS_MAX); k++) {
