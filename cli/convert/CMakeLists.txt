@@ -8,6 +8,6 @@ kedge_library(convert_disk SOURCES boot.c disk.c format.c package.c part.c tool.
   LINK kedge_proto kedge_storage PkgConfig::SECCOMP PkgConfig::ZLIB)
 kedge_library(convert SOURCES esxi.c machine.c manifest.c output.c ova.c ovf.c ovf_write.c vmx.c vsphere.c xml.c
   disk_set.c hardware.c libvirt.c proxmox.c uefi.c vma.c
-  libvirt_write.c proxmox_settings.c proxmox_write.c settings.c
+  libvirt_write.c proxmox_firewall.c proxmox_settings.c proxmox_write.c settings.c
   mirror.c qemu_host.c receiver.c target.c
   LINK kedge_convert_disk kedge_resource PkgConfig::ARCHIVE kedge_http PkgConfig::CURL jansson PkgConfig::NBD PkgConfig::SSL PkgConfig::XML)

@@ -176,6 +176,19 @@ static uint64_t read_bandwidth(const xmlNode *nic)
 	return in && out ? (in > out ? in : out) << 10 : 0;
 }
 
+/* Several tags imply a trunk, whose native VLAN is the NIC's own. */
+static void read_vlans(struct domain *d, const xmlNode *vlan, struct machine_nic *ret)
+{
+	const xmlNode *first = xml_child(vlan, "tag");
+	bool is_trunk = is(xml_attribute(vlan, "trunk"), "yes") || (first && xml_next(first, "tag"));
+
+	for (const xmlNode *tag = first; tag; tag = xml_next(tag, "tag"))
+		if (is_trunk && !is(xml_attribute(tag, "nativeMode"), "untagged"))
+			machine_add_trunk(d->appliance, d->machine, ret, xml_attribute(tag, "id"));
+		else
+			ret->vlan = number(xml_attribute(tag, "id"));
+}
+
 /* Linux names a NIC after its slot on the root bus of i440fx, and after the bus of its root port on q35. */
 static void add_nic(struct domain *d, const xmlNode *node)
 {
@@ -192,7 +205,8 @@ static void add_nic(struct domain *d, const xmlNode *node)
 	text_fit(nic->model, sizeof nic->model, strncmp(model, "virtio", strlen("virtio")) == 0 ? "virtio" : model);
 	nic->pci_slot = !d->is_q35 && bus == 0 ? slot : 0;
 	nic->bus = d->is_q35 && slot == 0 ? bus : 0;
-	nic->vlan = number(of(xml_child(node, "vlan"), "tag", "id"));
+	read_vlans(d, xml_child(node, "vlan"), nic);
+	d->machine->settings.has_parallel_io |= number(of(node, "driver", "queues")) > 1;
 	nic->bandwidth = read_bandwidth(node);
 	if (xml_child(node, "bandwidth") && !nic->bandwidth)
 		appliance_leave_out(d->appliance, "%s: a NIC's limit for one direction", d->machine->name);
@@ -334,6 +348,7 @@ static void read_settings(struct domain *d)
 		m->settings.cpu_percent = quota / period;
 	if (xml_child(tune, "vcpupin"))
 		appliance_leave_out(d->appliance, "%s: the pins of single vCPUs (set qos.cpu-pins)", m->name);
+	m->settings.reports_free_pages = is(of(d->devices, "memballoon", "freePageReporting"), "on");
 	m->has_rng = xml_child(d->devices, "rng") != nullptr;
 	xml_mark_all(xml_child(d->devices, "rng"));
 }

@@ -187,7 +187,7 @@ void machine_set_age(struct machine *m, const char *type)
 						   : GUEST_CURRENT;
 }
 
-void machine_set_vmware_serial(struct machine *m, const char *uuid)
+void machine_set_vmware_identity(struct machine *m, const char *uuid, unsigned long version)
 {
 	char plain[40], *to = m->serial;
 	size_t n = 0;
@@ -198,6 +198,14 @@ void machine_set_vmware_serial(struct machine *m, const char *uuid)
 		to = mempcpy(to, c, 2);
 	}
 	*to = '\0';
+	if (n == 0)
+		return;
+	text_fit(m->smbios.manufacturer, sizeof m->smbios.manufacturer, "VMware, Inc.");
+	text_fit(m->smbios.product, sizeof m->smbios.product,
+		 !m->is_uefi    ? "VMware Virtual Platform"
+		 : version < 20 ? "VMware7,1"
+				: "VMware20,1");
+	text_fit(m->smbios.version, sizeof m->smbios.version, "None");
 }
 
 /* The bits from 10 on select a function of the bridge, which the slot's name counts on from the first one. */
@@ -225,17 +233,41 @@ void machine_uuid(const char *text, bool swaps, char ret[40])
 	*ret = '\0';
 }
 
+/* Applies a VMware setting that has a field in Kedge, or lists why that cannot hold it. False: it is no such setting.
+ */
+static bool apply_vmware_setting(struct appliance *a, struct machine *m, const char *key, const char *value)
+{
+	if (strcasecmp(key, "rtc.diffFromUTC") == 0 && strcmp(value, "0") == 0)
+		m->clock = CLOCK_UTC;
+	else if (strcasecmp(key, "sched.cpu.affinity") == 0 && strcasecmp(value, "all") != 0)
+		machine_set_pins(a, m, value);
+	else if (strcasecmp(key, "sched.cpu.shares") == 0 && strcasecmp(value, "high") == 0)
+		machine_set_weight(m, 200);
+	else if (strcasecmp(key, "sched.cpu.shares") == 0 && strcasecmp(value, "low") == 0)
+		machine_set_weight(m, 50);
+	else if (strcasecmp(key, "disk.EnableUUID") == 0 && strcasecmp(value, "true") == 0)
+		appliance_leave_out(a, "%s: the disks' serial numbers of disk.EnableUUID, which exceed 20 characters",
+				    m->name);
+	else
+		return false;
+	return true;
+}
+
 bool machine_note_setting(struct appliance *a, struct machine *m, const char *key, const char *value)
 {
-	static const char *const keys[] = {"vhv.enable",   "nestedHVEnabled", "vvtd.enable",        "flags.vvtdEnabled",
-					   "*vbs*enabled", "guestinfo.*data", "guestinfo.ovfEnv",   "SMBIOS.*",
-					   "serialNumber", "cpuid.*.e?x",     "*.sharing",          "*.sharedBus",
-					   "sched.*.max",  "sched.*.min",     "sched.cpu.affinity", "mks.enable3d"};
+	static const char *const keys[] = {"vhv.enable",   "nestedHVEnabled", "vvtd.enable",      "flags.vvtdEnabled",
+					   "*vbs*enabled", "guestinfo.*data", "guestinfo.ovfEnv", "SMBIOS.*",
+					   "serialNumber", "cpuid.*.e?x",     "*.sharing",        "*.sharedBus",
+					   "sched.*.max",  "sched.*.min",     "mks.enable3d"};
 	static const char *const defaults[] = {"", "0", "false", "none", "all", "unlimited"};
 
+	if (apply_vmware_setting(a, m, key, value))
+		return true;
 	for (size_t i = 0; i < ARRAY_LEN(defaults); i++)
 		if (strcasecmp(value, defaults[i]) == 0)
 			return false;
+	if (strcasecmp(key, "SMBIOS.reflectHost") == 0) /* the guest has seen the data of its host */
+		m->smbios = (struct vm_smbios){0};
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		if (fnmatch(keys[i], key, FNM_CASEFOLD) == 0) {
 			m->is_nested |= i < 2;

@@ -39,13 +39,16 @@ struct machine_nic {
 	char model[MACHINE_WORD_BYTES]; /* "": unknown */
 	uint64_t pci_slot, bus;         /* Linux names it ensN or enpNs0; 0: it does not, or this is unknown */
 	uint64_t vlan;
+	char trunk[MACHINE_TEXT_BYTES];                      /* valid VLANs and ranges, separated by spaces */
+	bool is_filtered;                                    /* the source's firewall applies to it */
 	uint64_t bandwidth;                                  /* bytes per second; 0: no limit */
 	char address[NET_BYTES_MAX], gateway[NET_BYTES_MAX]; /* from cloud-init; the first has a prefix length */
 };
 
 /* What the guest does not see as hardware. Zero is Kedge's default. */
 struct machine_settings {
-	bool is_protected;
+	bool is_protected, reports_free_pages, has_parallel_io;
+	char firewall[LONG_TEXT_BYTES]; /* the items of that field, as lines of YAML */
 	uint64_t priority, shutdown_sec;
 	uint64_t cpu_weight, cpu_percent, disk_iops, disk_bandwidth, network_bandwidth;
 	char cpu_pins[MACHINE_WORD_BYTES];
@@ -104,8 +107,9 @@ int ovf_parse(const struct buf *text, const char *configuration, struct applianc
 /* vmx.c: modifies @text. */
 int vmx_parse(char *text, struct appliance *ret, struct err *e);
 
-/* proxmox.c: a VM's configuration. Modifies @text. @title names a VM without a name. */
-int proxmox_parse(char *text, const char *title, struct appliance *ret, struct err *e);
+/* proxmox.c: a VM's configuration. Modifies @text and @firewall, which is its .fw file, or nullptr if that is
+ * unknown. @title names a VM without a name. */
+int proxmox_parse(char *text, char *firewall, const char *title, struct appliance *ret, struct err *e);
 
 /* libvirt.c: a domain. A disk with the missing file LIBVIRT_BLOCKER only keeps it from starting. */
 #define LIBVIRT_BLOCKER "/nonexistent/moved-to-kedge"
@@ -125,6 +129,8 @@ void machine_add_label(struct appliance *a, struct machine *m, const char *name,
 void machine_set_cpu(struct appliance *a, struct machine *m, const char *model);
 /* Set the CPUs on which the vCPUs run, such as "0-3,8". */
 void machine_set_pins(struct appliance *a, struct machine *m, const char *cpus);
+/* Add a VLAN or a range, such as "20-29", to the trunk of @nic. */
+void machine_add_trunk(struct appliance *a, const struct machine *m, struct machine_nic *nic, const char *vlans);
 /* Set the weight from @shares, of which an ordinary VM has 100 under cgroup v2, and 1024 under v1. */
 void machine_set_weight(struct machine *m, uint64_t shares);
 /* Make the limits of the disks and NICs those of the VM, and drop the serial numbers that Kedge cannot have. */
@@ -165,8 +171,9 @@ void machine_move_disk_first(struct machine *m, size_t disk);
 bool machine_is_windows(const char *type);
 /* Set the age from the name that any hypervisor has for the guest system. */
 void machine_set_age(struct machine *m, const char *type);
-/* Set the serial number that VMware derives from the bytes of @uuid. */
-void machine_set_vmware_serial(struct machine *m, const char *uuid);
+/* Set the SMBIOS data of VMware's hardware @version and the firmware of @m, unless @uuid is missing, as in an
+ * appliance. The serial number derives from its bytes. */
+void machine_set_vmware_identity(struct machine *m, const char *uuid, unsigned long version);
 /* The N of ensN for VMware's pciSlotNumber, or 0. */
 uint64_t machine_vmware_slot(const char *number);
 /* Set the location, and the file to its last component. */

@@ -389,7 +389,8 @@ static void read_identity(struct reader *r, const xmlNode *hardware)
 	else
 		machine_uuid(config_value(hardware, "uuid"), m->is_windows || strcmp(family, "vmx-13") >= 0, m->uuid);
 	if (strncmp(family, "vmx-", strlen("vmx-")) == 0)
-		machine_set_vmware_serial(m, config_value(hardware, "uuid"));
+		machine_set_vmware_identity(m, config_value(hardware, "uuid"),
+					    strtoul(family + strlen("vmx-"), nullptr, 10));
 	for (const xmlNode *node = xml_child(hardware, NULL); node; node = xml_next(node, NULL))
 		if (machine_note_setting(r->appliance, m, xml_attribute(node, "key"), xml_attribute(node, "value")))
 			xml_mark_all(node);

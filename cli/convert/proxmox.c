@@ -258,7 +258,7 @@ static void read_model(struct conf *c, const char *value, char ret_model[MACHINE
 /* On q35, the NICs are behind a bridge, and Linux puts its bus into their names, as in enp6s18. */
 static void add_nic(struct conf *c, unsigned number)
 {
-	char key[MACHINE_WORD_BYTES], model[MACHINE_WORD_BYTES], mac[MACHINE_WORD_BYTES];
+	char key[MACHINE_WORD_BYTES], model[MACHINE_WORD_BYTES], mac[MACHINE_WORD_BYTES], trunks[VALUE_BYTES];
 	struct machine *m = c->machine;
 	struct machine_nic *nic;
 	const char *value;
@@ -279,10 +279,10 @@ static void add_nic(struct conf *c, unsigned number)
 	(void)machine_number(property(c, value, "tag", false), 1, &nic->vlan);
 	if (property(c, value, "mtu", false)[0])
 		appliance_leave_out(c->appliance, "%s: the MTU of %s", m->name, key);
-	if (property(c, value, "trunks", false)[0])
-		appliance_leave_out(c->appliance, "%s: the VLAN trunk of %s (set trunk)", m->name, key);
-	if (is_true(property(c, value, "firewall", false)))
-		appliance_leave_out(c->appliance, "%s: any firewall rules of %s (kedge vm firewall)", m->name, key);
+	nic->is_filtered = is_true(property(c, value, "firewall", false));
+	text_fit(trunks, sizeof trunks, property(c, value, "trunks", false));
+	for (char *rest = trunks[0] ? trunks : nullptr; rest;)
+		machine_add_trunk(c->appliance, m, nic, strsep(&rest, ";"));
 }
 
 /* ---- the rest ---- */
@@ -410,7 +410,7 @@ static int read_size_of_machine(struct conf *c, struct err *e)
 	return 0;
 }
 
-static int read_machine(struct conf *c, const char *title, struct err *e)
+static int read_machine(struct conf *c, char *firewall, const char *title, struct err *e)
 {
 	struct machine *m = c->machine;
 	int rc = check_state(c, e);
@@ -428,6 +428,7 @@ static int read_machine(struct conf *c, const char *title, struct err *e)
 	read_boot_order(c);
 	for (unsigned i = 0; i < UNITS; i++)
 		add_nic(c, i);
+	proxmox_read_firewall(firewall, c->appliance, m);
 	buf_append(&c->comment, "", 1);
 	proxmox_read_settings(c, (const char *)c->comment.data, c->appliance, m);
 	leave_out_others(c);
@@ -435,7 +436,7 @@ static int read_machine(struct conf *c, const char *title, struct err *e)
 	return rc < 0 ? rc : machine_check(c->appliance, m, e);
 }
 
-int proxmox_parse(char *text, const char *title, struct appliance *ret, struct err *e)
+int proxmox_parse(char *text, char *firewall, const char *title, struct appliance *ret, struct err *e)
 {
 	struct conf *c = xcalloc(1, sizeof *c);
 	int rc = split(text, c, e);
@@ -444,7 +445,7 @@ int proxmox_parse(char *text, const char *title, struct appliance *ret, struct e
 	c->machine = &ret->machines[0];
 	ret->n_machines = 1;
 	if (rc == 0)
-		rc = read_machine(c, title, e);
+		rc = read_machine(c, firewall, title, e);
 	buf_free(&c->comment);
 	free(c);
 	return rc;

@@ -20,7 +20,10 @@ bool proxmox_is_true(const char *text);
 void proxmox_read_settings(struct conf *c, const char *comment, struct appliance *a, struct machine *m);
 /* Read the serial number, the limits and the backup flag of the disk @key. */
 void proxmox_read_disk_settings(struct conf *c, const char *key, bool is_q35, struct machine_disk *ret);
-/* Read the limit and the static address of the NIC @number of @m. */
-void proxmox_read_nic_settings(struct conf *c, unsigned number, const struct machine *m, struct machine_nic *ret);
+/* Read the limit, the queues and the static address of the NIC @number of @m. */
+void proxmox_read_nic_settings(struct conf *c, unsigned number, struct machine *m, struct machine_nic *ret);
+
+/* proxmox_firewall.c: read the VM's .fw file @text, which may be nullptr, after its NICs. Modifies @text. */
+void proxmox_read_firewall(char *text, struct appliance *a, struct machine *m);
 
 #endif

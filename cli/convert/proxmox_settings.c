@@ -64,13 +64,14 @@ void proxmox_read_disk_settings(struct conf *c, const char *key, bool is_q35, st
 		set_default_serial(key, is_q35, ret);
 }
 
-void proxmox_read_nic_settings(struct conf *c, unsigned number, const struct machine *m, struct machine_nic *ret)
+void proxmox_read_nic_settings(struct conf *c, unsigned number, struct machine *m, struct machine_nic *ret)
 {
 	char key[MACHINE_WORD_BYTES];
 	const char *config;
 
 	(void)snprintf(key, sizeof key, "net%u", number);
 	ret->bandwidth = scale(proxmox_item(c, proxmox_get(c, key), "rate", false), 1 << 20);
+	m->settings.has_parallel_io |= scale(proxmox_item(c, proxmox_get(c, key), "queues", false), 1) > 1;
 	if (!m->settings.has_cloud_init)
 		return;
 	(void)snprintf(key, sizeof key, "ipconfig%u", number);
@@ -118,6 +119,8 @@ static void read_cloud_init(struct conf *c, struct appliance *a, struct machine 
 		text_fit(s->user, sizeof s->user, proxmox_get(c, "ciuser"));
 		read_keys(c, a, m);
 	}
+	if (proxmox_get(c, "cipassword")[0]) /* it would replace a password that the guest's user has changed since */
+		appliance_leave_out(a, "%s: cipassword; a guest that has booted keeps it (kedge vm password)", m->name);
 	appliance_note_change(
 		a,
 		"%s: cloud-init runs again with Kedge's data; the guest keeps its users, passwords and SSH "
@@ -154,18 +157,30 @@ static void read_texts(struct conf *c, const char *comment, struct appliance *a,
 	buf_free(&text);
 }
 
+/* Nested virtualization requires the node's own CPU model. */
+static void read_cpu(struct conf *c, struct appliance *a, struct machine *m)
+{
+	const char *cpu = proxmox_get(c, "cpu"), *model = proxmox_item(c, cpu, "cputype", true);
+
+	m->is_nested = strstr(cpu, "+nested-virt") != nullptr;
+	if (!m->is_nested)
+		machine_set_cpu(a, m, model[0] ? model : "kvm64");
+	else if (strcmp(model, "host") != 0)
+		appliance_note_change(a, "%s: the CPU model becomes host, which nested requires", m->name);
+}
+
 void proxmox_read_settings(struct conf *c, const char *comment, struct appliance *a, struct machine *m)
 {
-	const char *cpu = proxmox_item(c, proxmox_get(c, "cpu"), "cputype", true);
 	struct machine_settings *s = &m->settings;
 
-	machine_set_cpu(a, m, cpu[0] ? cpu : "kvm64");
+	read_cpu(c, a, m);
 	machine_set_weight(m, scale(proxmox_get(c, "cpuunits"), 1));
 	machine_set_pins(a, m, proxmox_get(c, "affinity"));
 	s->cpu_percent = m->vcpus ? (scale(proxmox_get(c, "cpulimit"), 100) + m->vcpus - 1) / m->vcpus : 0;
 	s->is_protected = proxmox_is_true(proxmox_get(c, "protection"));
 	m->has_rng = proxmox_get(c, "rng0")[0] != '\0';
-	(void)proxmox_get(c, "agent"); /* every VM has its channel */
+	(void)proxmox_get(c, "agent");  /* every VM has its channel */
+	(void)proxmox_get(c, "onboot"); /* a VM that is started once runs until it is stopped */
 	read_startup(c, s);
 	read_texts(c, comment, a, m);
 	if (s->has_cloud_init)

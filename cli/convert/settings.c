@@ -6,6 +6,7 @@
 
 #include <ctype.h>
 #include <fnmatch.h>
+#include <stdio.h>
 #include <string.h>
 
 constexpr uint64_t BANDWIDTH_LOWEST = 128 << 10;
@@ -100,6 +101,21 @@ void machine_set_pins(struct appliance *a, struct machine *m, const char *cpus)
 		text_fit(m->settings.cpu_pins, sizeof m->settings.cpu_pins, cpus);
 	else
 		appliance_leave_out(a, "%s: the CPU affinity %.60s (set qos.cpu-pins)", m->name, cpus);
+}
+
+void machine_add_trunk(struct appliance *a, const struct machine *m, struct machine_nic *nic, const char *vlans)
+{
+	size_t used = strlen(nic->trunk), n = 0;
+	struct vlan_range range = {0};
+
+	for (const char *c = nic->trunk; *c; c++)
+		n += *c == ' ';
+	text_fit(range.text, sizeof range.text, vlans);
+	if (n < TRUNK_RANGES_MAX && strspn(range.text, "0123456789-") == strlen(vlans) &&
+	    vlan_range_parse(&range, (uint16_t[2]){0}) && used + strlen(vlans) + 1 < sizeof nic->trunk)
+		(void)snprintf(nic->trunk + used, sizeof nic->trunk - used, "%s ", vlans);
+	else
+		appliance_leave_out(a, "%s: '%.20s' in the VLAN trunk of NIC %td", m->name, vlans, nic - m->nics);
 }
 
 static uint64_t fit_to_field(const char *field, uint64_t value)

@@ -187,19 +187,19 @@ struct vma *vma_free(struct vma *v)
 	return NULL;
 }
 
-int vma_configuration(const struct vma *v, struct buf *ret, struct err *e)
+int vma_configuration(const struct vma *v, const char *file, struct buf *ret, struct err *e)
 {
 	for (size_t at = 0; at < TEXTS_AT - NAMES_AT; at += 4) {
 		size_t n = 0;
 		const char *name = blob_string(v, NAMES_AT + at), *text = blob(v, TEXTS_AT + at, &n);
 
-		if (name && text && strcmp(name, "qemu-server.conf") == 0) {
+		if (name && text && strcmp(name, file) == 0) {
 			buf_append(ret, text, n);
 			buf_append(ret, "", 1);
 			return 0;
 		}
 	}
-	return err_set(e, PROTO_E_INVALID, "the backup contains no qemu-server.conf");
+	return err_set(e, PROTO_E_INVALID, "the backup contains no %s", file);
 }
 
 unsigned vma_find(const struct vma *v, const char *id, uint64_t *ret_size)

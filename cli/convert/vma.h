@@ -14,8 +14,8 @@ int vma_open(const struct part *file, struct vma **ret, struct err *e);
 /* NULL is allowed; returns NULL. */
 struct vma *vma_free(struct vma *v);
 
-/* Append the VM's configuration and a terminator. */
-int vma_configuration(const struct vma *v, struct buf *ret, struct err *e);
+/* Append the configuration file @file, such as "qemu-server.conf", and a terminator. */
+int vma_configuration(const struct vma *v, const char *file, struct buf *ret, struct err *e);
 
 /* The number of the device for the drive @id, such as "scsi0"; 0: the archive lacks it. */
 unsigned vma_find(const struct vma *v, const char *id, uint64_t *ret_size);

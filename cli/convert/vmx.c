@@ -235,7 +235,7 @@ static void read_identity(struct vmx *v)
 	m->is_windows = machine_is_windows(get(v, "", "guestOS"));
 	m->has_usb = is_present(v, "usb") || is_present(v, "ehci");
 	machine_set_age(m, get(v, "", "guestOS"));
-	machine_set_vmware_serial(m, get(v, "", "uuid.bios"));
+	machine_set_vmware_identity(m, get(v, "", "uuid.bios"), strtoul(get(v, "", "virtualHW.version"), nullptr, 10));
 	m->cores = strtoull(get(v, "", "cpuid.coresPerSocket"), NULL, 10);
 	machine_uuid(get(v, "", "uuid.bios"), m->is_windows || strtoul(get(v, "", "virtualHW.version"), NULL, 10) >= 13,
 		     m->uuid);

@@ -134,6 +134,8 @@ void import_write_settings(const struct machine *m, struct buf *ret);
 void import_write_address(const struct machine *m, const struct machine_nic *nic, struct buf *ret);
 /* Drop or lower what the cluster, which has the feature @level, cannot provide, and list it. */
 int import_fit_to_cluster(struct import *im, int level, struct err *e);
+/* Leave out the trunks of @machine that no cluster would accept. */
+void import_fit_trunks(struct import *im, size_t machine);
 
 /* import_volume.c: create the resources in @text, which must not exist. */
 int import_apply(const struct import *im, const struct buf *text, bool dry_run, struct err *e);

@@ -39,7 +39,7 @@ static void match_disks(struct import *im)
 int import_read_backup(struct import *im, const char *path, struct err *e)
 {
 	struct part *file = &im->backup_file;
-	struct buf text = {0};
+	struct buf text = {0}, firewall = {0};
 	struct stat st;
 	int rc;
 
@@ -55,12 +55,15 @@ int import_read_backup(struct import *im, const char *path, struct err *e)
 		part_close(file);
 		return rc;
 	}
-	rc = vma_configuration(im->backup, &text, e);
+	if (vma_configuration(im->backup, "qemu-server.fw", &firewall, nullptr) < 0)
+		buf_append(&firewall, "", 1); /* the VM has no rules */
+	rc = vma_configuration(im->backup, "qemu-server.conf", &text, e);
 	if (rc == 0)
-		rc = proxmox_parse((char *)text.data, "vm", &im->appliance, e);
+		rc = proxmox_parse((char *)text.data, (char *)firewall.data, "vm", &im->appliance, e);
 	if (rc == 0)
 		match_disks(im);
 	buf_free(&text);
+	buf_free(&firewall);
 	return rc < 0 ? rc : import_select_disks(im, e);
 }
 

@@ -273,11 +273,13 @@ static int check_named(const struct import *im, const char *word, struct err *e)
 {
 	const struct machine *m = &im->appliance.machines[0];
 	const struct package_word w = package_read_word(word);
+	char firewall[PACKAGE_NAME_BYTES];
 
+	package_sibling(im->package, ".fw", firewall);
 	for (size_t i = 0; i < m->n_disks; i++)
 		if (strcmp(m->disks[i].file, w.name) == 0 && !import_omits(im, m, i))
 			return 0;
-	if (strcmp(m->variables.file, w.name) == 0)
+	if (strcmp(m->variables.file, w.name) == 0 || strcmp(firewall, w.name) == 0)
 		return 0;
 	return err_set(e, PROTO_E_INVALID,
 		       "the definition has no disk named %.100s; write diskN=PATH, with the number from --dry-run",

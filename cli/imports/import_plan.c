@@ -94,8 +94,10 @@ int import_adapt(struct import *im, struct err *e)
 
 void import_choose_hardware(struct import *im)
 {
-	for (size_t i = 0; i < im->appliance.n_machines; i++)
+	for (size_t i = 0; i < im->appliance.n_machines; i++) {
 		machine_choose_hardware(&im->appliance, &im->appliance.machines[i]);
+		import_fit_trunks(im, i);
+	}
 }
 
 /* ---- documents ---- */

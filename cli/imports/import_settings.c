@@ -8,6 +8,7 @@
 
 /* Without `users`, cloud-init would lock the password of the user that it created at the source. */
 static const char user_data[] = "#cloud-config\nssh_deletekeys: false\nusers: []\n";
+static const char needs_bridge[] = "needs a network with a bridge (--network)";
 
 void import_quote(const char *text, struct buf *ret)
 {
@@ -33,6 +34,12 @@ static void add_number(const char *key, uint64_t value, struct buf *items)
 {
 	if (value)
 		buf_printf(items, "%s%s: %llu", items->len ? ", " : "", key, (unsigned long long)value);
+}
+
+static void add_flag(const char *key, bool is_set, struct buf *items)
+{
+	if (is_set)
+		buf_printf(items, "%s%s: true", items->len ? ", " : "", key);
 }
 
 static void add_size(const char *key, uint64_t value, struct buf *items)
@@ -129,6 +136,8 @@ void import_write_settings(const struct machine *m, struct buf *ret)
 	add_number("disk-iops", s->disk_iops, &items);
 	add_size("disk-bandwidth", s->disk_bandwidth, &items);
 	add_size("network-bandwidth", s->network_bandwidth, &items);
+	add_flag("free-page-reporting", s->reports_free_pages, &items);
+	add_flag("parallel-io", s->has_parallel_io, &items);
 	write_group("qos", &items, ret);
 	for (const struct named_text *label = s->labels; label < s->labels + s->n_labels; label++) {
 		buf_printf(&items, "%s\"%s\": ", items.len ? ", " : "", label->name);
@@ -137,12 +146,18 @@ void import_write_settings(const struct machine *m, struct buf *ret)
 	write_group("labels", &items, ret);
 	write_text("description", s->description, ret);
 	write_text("notes", s->notes, ret);
+	if (s->firewall[0])
+		buf_printf(ret, "firewall:\n%s", s->firewall);
 	if (s->has_cloud_init)
 		write_cloud_init(s, ret);
 }
 
 void import_write_address(const struct machine *m, const struct machine_nic *nic, struct buf *ret)
 {
+	if (nic->trunk[0]) {
+		buf_printf(ret, ", trunk: ");
+		write_list(nic->trunk, " ", TRUNK_RANGES_MAX, ret);
+	}
 	if (!nic->address[0])
 		return;
 	add_text("address", nic->address, ret);
@@ -173,14 +188,42 @@ static uint32_t find_shared_level(const struct msgpack_object *nodes)
 	return shared;
 }
 
-static bool is_managed(const struct msgpack_object *networks, const char *network)
+static const struct msgpack_object *find_network(const struct msgpack_object *networks, const char *network)
 {
 	char name[NAME_BYTES_MAX];
 
 	for (size_t i = 0; i < unpack_count(networks); i++)
 		if (strcmp(text_of(unpack_at(networks, i), "name", name, sizeof name), network) == 0)
-			return flag_of(unpack_at(networks, i), "managed");
-	return false;
+			return unpack_at(networks, i);
+	return nullptr;
+}
+
+static bool has_bridge(const struct msgpack_object *network)
+{
+	char bridge[NAME_BYTES_MAX];
+
+	return text_of(network, "bridge", bridge, sizeof bridge)[0];
+}
+
+static void drop_trunk(struct appliance *a, const struct machine *m, struct machine_nic *nic, const char *reason)
+{
+	if (nic->trunk[0])
+		appliance_leave_out(a, "%s: the VLAN trunk %sof NIC %td, which %s", m->name, nic->trunk, nic - m->nics,
+				    reason);
+	nic->trunk[0] = '\0';
+}
+
+void import_fit_trunks(struct import *im, size_t i)
+{
+	struct machine *m = &im->appliance.machines[i];
+
+	for (struct machine_nic *nic = m->nics; nic < m->nics + m->n_nics; nic++)
+		if (im->is_on_node || im->args.output)
+			drop_trunk(&im->appliance, m, nic, "you can set after the import");
+		else if (m->settings.firewall[0] || nic->address[0])
+			drop_trunk(&im->appliance, m, nic, "excludes a firewall and a static address");
+		else if (strcmp(im->networks[i][nic - m->nics], "lan") == 0)
+			drop_trunk(&im->appliance, m, nic, needs_bridge);
 }
 
 static void drop_new_identity(struct appliance *a, struct machine *m)
@@ -210,12 +253,17 @@ static void fit_machine(struct import *im, size_t i, uint32_t cpu_level, const s
 				      vm_cpu_name(m->cpu_level), vm_cpu_name(cpu_level));
 		m->cpu_level = cpu_level;
 	}
-	for (size_t k = 0; k < m->n_nics; k++)
-		if (m->nics[k].address[0] && is_managed(networks, im->networks[i][k])) {
+	for (size_t k = 0; k < m->n_nics; k++) {
+		const struct msgpack_object *network = find_network(networks, im->networks[i][k]);
+
+		if (!has_bridge(network))
+			drop_trunk(&im->appliance, m, &m->nics[k], needs_bridge);
+		if (m->nics[k].address[0] && flag_of(network, "managed")) {
 			appliance_leave_out(&im->appliance, "%s: the address %s, because %s is a managed network",
 					    m->name, m->nics[k].address, im->networks[i][k]);
 			m->nics[k].address[0] = '\0';
 		}
+	}
 }
 
 int import_fit_to_cluster(struct import *im, int level, struct err *e)

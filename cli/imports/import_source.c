@@ -209,10 +209,27 @@ static void find_boot_disk(struct import *im, size_t machine)
 		(void)import_open_disk(im, machine, i, &(struct err){0});
 }
 
+static int parse_proxmox(struct import *im, struct buf *text, struct err *e)
+{
+	char title[PACKAGE_NAME_BYTES + 3], name[PACKAGE_NAME_BYTES];
+	struct buf firewall = {0};
+	int rc;
+
+	(void)snprintf(title, sizeof title, "vm-%.*s", (int)strcspn(im->package->main, "."), im->package->main);
+	package_sibling(im->package, ".fw", name);
+	rc = package_text(im->package, name, &firewall, e);
+	if (rc == 0 || rc == PROTO_E_NOT_FOUND)
+		rc = proxmox_parse((char *)text->data, rc == 0 ? (char *)firewall.data : nullptr, title, &im->appliance,
+				   e);
+	else
+		(void)err_wrap(e, rc, "%.100s", name);
+	buf_free(&firewall);
+	return rc;
+}
+
 static int parse(struct import *im, struct buf *text, struct err *e)
 {
 	const char *name = im->package->main;
-	char title[PACKAGE_NAME_BYTES + 3];
 	int rc;
 
 	if (package_has_suffix(name, ".ovf"))
@@ -221,9 +238,7 @@ static int parse(struct import *im, struct buf *text, struct err *e)
 		return import_describe_disks(im, (char *)text->data, e);
 	if (!is_of_qemu(name))
 		return vmx_parse((char *)text->data, &im->appliance, e);
-	(void)snprintf(title, sizeof title, "vm-%.*s", (int)strcspn(name, "."), name);
-	rc = package_has_suffix(name, ".xml") ? libvirt_parse(text, &im->appliance, e)
-					      : proxmox_parse((char *)text->data, title, &im->appliance, e);
+	rc = package_has_suffix(name, ".xml") ? libvirt_parse(text, &im->appliance, e) : parse_proxmox(im, text, e);
 	return rc < 0 ? rc : import_find_disks(im, e);
 }
 

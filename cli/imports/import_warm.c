@@ -63,7 +63,7 @@ static int read_definition(const struct warm_move *w, struct appliance *ret, str
 	buf_append(&text, "", 1);
 	text.len--;
 	if (rc == 0)
-		rc = w->host.is_proxmox ? proxmox_parse((char *)text.data, w->host.vm, ret, e)
+		rc = w->host.is_proxmox ? proxmox_parse((char *)text.data, nullptr, w->host.vm, ret, e)
 					: libvirt_parse(&text, ret, e);
 	buf_free(&text);
 	return rc;

@@ -33,6 +33,10 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 		"smbios1: "
 		"product=QQ==,uuid=5d0c1f5e-7a3b-4c62-9d11-0b6f2e8a4c01,base64=1,serial=U04=\n[PENDING]\n[a]\nvmstate: "
 		"a:b\n",
+		"scsi0: a:b\ncpu: host,flags=+nested-virt\nnet0: "
+		"virtio,firewall=1,queues=2,trunks=2;5-9\n[OPTIONS]\nenable: 1\n"
+		"policy_out: ACCEPT\n[RULES]\nIN SSH(ACCEPT) -source 10.0.0.0/8,::1 -log nolog # a\n|IN DROP\n"
+		"OUT REJECT -p udp -dport 1,3:5 -i net0\n",
 		"<domain><name>a</name><memory unit='MB'>99</memory><vcpu current='1'>2</vcpu><cpu><topology "
 		"sockets='2'/>"
 		"</cpu><os firmware='efi'><type machine='q35'>hvm</type><nvram>/a.fd</nvram><boot dev='network'/></os>"
@@ -67,10 +71,11 @@ static void check_machine(struct appliance *a, struct machine *m)
 static void parse_machines(struct buf *text, enum parser parser)
 {
 	struct appliance *a = xcalloc(1, sizeof *a);
+	char *rules = xstrdup((char *)text->data); /* each of the two files ignores the other's lines */
 	struct err e = {0};
 	int rc = parser == OVF       ? ovf_parse(text, NULL, a, &e)
 		 : parser == VMX     ? vmx_parse((char *)text->data, a, &e)
-		 : parser == PROXMOX ? proxmox_parse((char *)text->data, "a", a, &e)
+		 : parser == PROXMOX ? proxmox_parse((char *)text->data, rules, "a", a, &e)
 				     : libvirt_parse(text, a, &e);
 
 	CHECK(rc == 0 || e.text[0]);
@@ -78,6 +83,7 @@ static void parse_machines(struct buf *text, enum parser parser)
 		check_machine(a, &a->machines[i]);
 	appliance_free(a);
 	free(a);
+	free(rules);
 }
 
 static void parse_extents(struct buf *text)

@@ -73,7 +73,7 @@ static int read_archive(const uint8_t *p, size_t n)
 	CHECK(pwrite(file, whole, sizeof whole, 0) == (ssize_t)sizeof whole);
 	rc = vma_open(&part, &v, NULL);
 	if (rc == 0)
-		rc = vma_configuration(v, &text, NULL);
+		rc = vma_configuration(v, "qemu-server.conf", &text, NULL);
 	if (rc == 0)
 		rc = vma_extract(v, sink, v, watch, NULL);
 	buf_free(&text);

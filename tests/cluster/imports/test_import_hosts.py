@@ -75,6 +75,14 @@ class Definitions(test_import.Case):
                               "ethernet0.virtualDev=vmxnet3", "uuid.bios=" + uuid)
         self.assertEqual((vm["networks"], vm["bios-serial"]),
                          ([{"network": "lan", "model": "vmxnet3", "pci-slot": 192}], "VMware-" + uuid))
+        self.assertEqual(vm["smbios"], {"manufacturer": "VMware, Inc.", "product": "VMware Virtual Platform",
+                                        "version": "None"})
+        self.assertEqual(plan("sata", "uuid.bios=" + uuid, "firmware=efi")[0]["smbios"]["product"], "VMware7,1")
+        self.assertNotIn("smbios", plan("sata", "uuid.bios=" + uuid, "SMBIOS.reflectHost=TRUE")[0])
+        vm = plan("sata", "guestOS=windows9-64", "rtc.diffFromUTC=0", "sched.cpu.shares=high",
+                  "sched.cpu.affinity=0,1")[0]
+        self.assertEqual((vm["qos"], vm.keys() & {"clock", "smbios"}), ({"cpu-weight": 200, "cpu-pins": "0,1"}, set()))
+        self.assertIn("serial numbers", plan("sata", "disk.EnableUUID=TRUE")[1])
         self.assertIn("pvscsi becomes SATA; the guest boots only if its initramfs", changed)
         self.assertIn("xHCI", plan("sata", "guestOS=windows7-64", "ehci.present=TRUE")[2])
 

@@ -17,7 +17,7 @@ import harness
 import source_hosts
 import test_import
 from appliances import content
-from qemu_hosts import UUID
+from qemu_hosts import DOMAIN, UUID, vma
 
 sys.path.append(harness.ROOT + "/tests")
 import cache  # noqa: E402
@@ -51,6 +51,24 @@ ipconfig0: ip=10.77.0.60/24,gw=10.77.0.254
 nameserver: 10.77.0.53
 searchdomain: example.org
 """ % urllib.parse.quote(KEY + "\n", safe="")
+FILTERED = "name: shop\nonboot: 1\nmemory: 64\nvirtio0: a:disk.raw,size=4M\nnet0: virtio,bridge=vmbr0,firewall=1\n"
+FIREWALL = """[OPTIONS]
+enable: 1
+
+[IPSET unused]
+10.1.0.0/16
+
+[RULES]
+IN SSH(ACCEPT) -source 10.0.0.0/8,fd00::1 -log nolog # admins
+|IN ACCEPT -p tcp -dport 23
+IN ACCEPT -i net0 -p udp -dport 53,5000:5010
+IN Ping(ACCEPT)
+OUT REJECT -dest 192.168.0.0/16
+IN DROP -log info
+"""
+RULES = [{"from": "10.0.0.0/8", "ports": [22]}, {"from": "fd00::1", "ports": [22]},
+         {"from": "any", "protocol": "udp", "ports": [53, "5000-5010"]}, {"from": "any", "protocol": "icmp"},
+         {"to": "192.168.0.0/16", "deny": True}]
 QOS = {"cpu-weight": 200, "cpu-limit": 75, "disk-iops": 500, "disk-bandwidth": "20MiB", "network-bandwidth": "5MiB"}
 NIC = {"network": "lan", "mac": "bc:24:11:00:00:01", "pci-slot": 18}
 HARDWARE = {"vcpus": 2, "sockets": 2, "scaling": {"max-vcpus": 4}, "cpu": "baseline", "memory": "64MiB", "rng": True,
@@ -125,6 +143,39 @@ class Definitions(Case):
             [{**NIC, "address": "10.77.0.60/24", "gateway": "10.77.0.254", "dns": ["10.77.0.53"],
               "search": ["example.org"]}]))
         self.assertIn("ssh_deletekeys: false", vm["cloud-init"]["user-data"])
+
+    def test_a_firewall_is_whole_or_absent(self) -> None:
+        self.write("disk.raw", content(1))
+        self.assertNotIn("firewall", self.plan(self.write("7.conf", FILTERED)))
+        self.assertEqual(self.plan(self.write("a.vma", vma(FILTERED, {"virtio0": content(1)}, firewall=FIREWALL)))
+                         ["firewall"], RULES)
+        for rule in ("GROUP web", "IN ACCEPT -source +unused", "IN ACCEPT -p tcp -sport 80", "IN Amanda(ACCEPT)",
+                     "IN ACCEPT -p tcp -dport ssh", "IN ACCEPT -p tcp -dport 9:1", "IN ACCEPT -source", "IN"):
+            self.write("7.fw", FIREWALL.replace("IN Ping(ACCEPT)", rule))
+            plan = self.kedge("import", "7.conf", "--dry-run")
+            self.assertRegex(plan["left_out"][0], "nothing is blocked.*line 11 ")
+            self.assertNotIn("firewall", plan["documents"])
+        for text, rules in ((FIREWALL + "IN HTTP(ACCEPT)\n", None), (FIREWALL.replace("enable: 1", "enable: 0"), None),
+                            ("[OPTIONS]\nenable: 1\n", [{"from": "any", "deny": True}]), (FIREWALL, RULES)):
+            self.write("7.fw", text)
+            self.assertEqual(self.plan("7.conf").get("firewall"), rules)
+        self.assertEqual(self.kedge("import", "7.conf", "7.fw", "--yes")["unused"], [])
+        self.assertEqual(len(yaml.safe_load(self.c.command(1, "get", "vm", "shop").stdout)["firewall"]), len(RULES))
+
+    def test_a_trunk_needs_a_bridge(self) -> None:
+        self.write("disk.raw", content(1))
+        self.write("8.conf", FILTERED.replace("firewall=1", "trunks=10;20-29,queues=2"))
+        self.c.apply(1, "kind: network\nname: wan\nbridge: br0\n---\nkind: network\nname: back\nmanaged: true\n")
+        for network, trunk in (("wan", ["10", "20-29"]), ("back", []), ("lan", [])):
+            result = self.kedge("import", "8.conf", "--name", "in-" + network, "--network", network, "--yes")
+            vm = yaml.safe_load(self.c.command(1, "get", "vm", "in-" + network).stdout)
+            self.assertEqual((list(map(str, vm["networks"][0].get("trunk", []))), vm["qos"]),
+                             (trunk, {"parallel-io": True}))
+            self.assertEqual("trunk" in str(result["left_out"]), not trunk)
+        tags = "<vlan><tag id='10'/><tag id='5' nativeMode='untagged'/></vlan><model"
+        plan = self.kedge("import", self.write("a.xml", DOMAIN.replace("<model", tags)), "--network", "default.5=wan",
+                          "--dry-run")
+        self.assertEqual(yaml.safe_load(plan["documents"])["networks"][0]["trunk"], ["10"])
 
     def test_libvirt_starts_every_kind_of_machine(self) -> None:
         source_hosts.require(self)

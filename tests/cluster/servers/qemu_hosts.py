@@ -67,7 +67,7 @@ def _with_sum(data, at):
     return data[:at] + hashlib.md5(data).digest() + data[at + 16:]
 
 
-def vma(conf, drives, is_shuffled=True):
+def vma(conf, drives, is_shuffled=True, firewall=None):
     """An archive by vma_spec.txt. The clusters of all drives are shuffled, as a running guest's writes cause."""
     identity, blobs = bytes(range(16)), bytearray(1)
 
@@ -76,11 +76,12 @@ def vma(conf, drives, is_shuffled=True):
         return len(blobs) - len(data) - 2
 
     names, texts = blob(b"qemu-server.conf\0"), blob(conf.encode())
+    more = (blob(b"qemu-server.fw\0"), blob(firewall.encode())) if firewall else (0, 0)
     table = bytes(32) + b"".join(struct.pack(">I4xQ16x", blob(b"drive-%s\0" % name.encode()), len(data))
                                  for name, data in drives.items())
     size = (12288 + len(blobs) + 511) // 512 * 512
-    head = struct.pack(">4sI16sQ16xIII1984xI1020xI1020x4x", b"VMA\0", 1, identity, 0, 12288, len(blobs), size, names,
-                       texts)
+    head = struct.pack(">4sI16sQ16xIII1984xII1016xII1016x4x", b"VMA\0", 1, identity, 0, 12288, len(blobs), size, names,
+                       more[0], texts, more[1])
     parts = [_with_sum((head + table.ljust(8192, b"\0") + blobs).ljust(size, b"\0"), 32)]
     clusters = [(device, at // CLUSTER, data[at:at + CLUSTER].ljust(CLUSTER, b"\0"))
                 for device, data in enumerate(drives.values(), 1) for at in range(0, len(data), CLUSTER)]
