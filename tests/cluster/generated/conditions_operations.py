@@ -16,7 +16,7 @@ EXEMPT = {
                              fleet-link.read""",
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
                                 node.selftest node.start_selftest vm.repair balance.apply vm.reach stack.drill
-                                vm.boot vm.password""",
+                                vm.password""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
                                       fleet-site.token fleet-site.resume fleet-rollout.approve fleet-rollout.retry
                                       fleet.revoke fleet.cancel_revocation
@@ -107,6 +107,14 @@ def restart(v):
     before = {guest.pid for guest in v.c.qemus(v.vm)}
     v.do("vm restart {vm} --wait")
     v.expect("it has a new process", lambda: {guest.pid for guest in v.c.qemus(v.vm)} - before)
+
+
+@row("vm.boot", runs=True)
+def boot_once(v):
+    v.do("vm restart {vm} --cdrom {image} --wait")
+    v.expect_vm(state="running", boot_image=v.fill("{image}"))
+    v.do("vm restart {vm} --wait")
+    assert "boot_image" not in v.show()
 
 
 @row("vm.move vm.cancel_move", runs=True)

@@ -16,6 +16,7 @@ Json = dict[str, Any]
 # A command's pattern, its method, and the parameters besides the pattern's named groups.
 CALLS: list[tuple[str, str, Json]] = [
     (r"vm (start|stop|kill|restart|isolate|reconnect|undelete|encrypt) (?P<name>\S+)", r"vm.\1", {}),
+    (r"vm restart (?P<name>\S+) --cdrom (?P<cdrom>\S+)", "vm.boot", {"restart": True}),
     (r"vm move (?P<name>\S+)", "vm.move", {}),
     (r"vm move (?P<name>\S+) --cancel", "vm.cancel_move", {}),
     (r"vm rename (?P<name>\S+) (?P<to>\S+)", "vm.rename", {}),

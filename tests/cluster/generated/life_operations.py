@@ -239,6 +239,12 @@ def restart(a):
     a.kedge("vm", "restart", a.vm("running"))
 
 
+@operation(2)
+def boot_once(a):
+    require(not a.site.is_strict)  # the image may be on the absent node only
+    a.kedge("vm", "restart", a.vm(), "--cdrom", SYSTEMS[0])
+
+
 @operation(3)
 def resize(a):
     a.kedge("vm", "set", a.vm(), f"memory={a.random.choice([32, 48, 64])}MiB")

@@ -10,7 +10,9 @@ import subprocess
 import yaml
 
 import harness
+import previous_release
 import stand_ins
+import test_previous_release
 from test_hardware import arguments, define, devices, kill, move, option
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f example"
@@ -150,6 +152,72 @@ class BootOnce(harness.ClusterCase):
         kill(c, "web")
         self.assertEqual(c.command(1, "get", "vm", "web").stdout, definition)
         c.command(1, "image", "rm", "rescue")
+
+
+class Failures(harness.ClusterCase):
+    slow = True
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = stand_ins.Cluster(3, name=cls.__name__)
+
+    def test_a_failover_ends_the_boot_and_the_health_check_does_not(self) -> None:
+        c, iso = self.c, pathlib.Path(self.c.root, "rescue.iso")
+        check = {"type": "agent", "interval": "1s", "timeout": "1s", "failures": 1, "start-period": "1s"}
+        iso.write_bytes(el_torito(b""))
+        c.command(1, "image", "add", "rescue", str(iso))
+        disks = [stand_ins.disk("root", nodes=["n2", "n3"])]
+        for vm in ("web", "control"):
+            c.apply(1, json.dumps(stand_ins.vm(vm, run=False, disks=disks, ha={"check": check})), True, "--wait")
+        c.command(1, "vm", "start", "web", "--cdrom", "rescue", "--wait")
+        (rescuer,) = c.qemus("web")
+        c.command(1, "vm", "start", "control")
+        first = self.until(lambda: c.qemus("control"), "a VM with the same check runs")[0].pid
+        self.until(lambda: {guest.pid for guest in c.qemus("control")} - {first}, "its check restarts it")
+        self.assertEqual([guest.pid for guest in c.qemus("web")], [rescuer.pid])
+        c.command(1, "vm", "kill", "control", "--wait")
+        c.kill_node(int(rescuer.node[1:]))
+        self.until(lambda: [guest for guest in c.qemus("web") if guest.node != rescuer.node], "it fails over")
+        self.assertNotIn("boot_image", c.kedge(1, "vm", "show", "web")["vm"])
+        c.command(1, "image", "rm", "rescue")
+
+
+class Upgraded(test_previous_release.Upgrade):
+    slow = True
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = previous_release.Cluster(2, cls.__name__, on_tmpfs=True)
+
+    def pending(self) -> str:
+        """Returns the changes that wait for a start, apart from one that proves the report to be new."""
+        c = self.c
+        c.command(1, "vm", "set", "box", "cpu=baseline")
+        fields = self.until(lambda: c.vm(1, "box")["next_start"], "the node has compared it")
+        c.command(1, "vm", "set", "box", "cpu=host")
+        self.until(lambda: c.vm(1, "box")["next_start"] != fields, "it has done so again")
+        return fields.removeprefix("cpu")
+
+    def test_a_guest_stays_the_same_machine(self) -> None:
+        c = self.c
+        disks = [stand_ins.disk(name, nodes=["n1"], replicas=1) for name in ("root", "a-name-of-over-20-characters")]
+        define(c, "box", disks=disks, login={"ssh-keys": [KEY]}, **{"bios-serial": "SN,1"})
+        before = arguments(c, "box")
+        guest = c.qemus("box")[0].pid
+        for i in (1, 2):
+            self.upgrade(i, "1h")
+            self.assertEqual(self.pending(), "")
+            for words in (("set", "box", "smbios.sku=1"), ("set", "box", "disks.root.serial=1"),
+                          ("restart", "box", "--cdrom", "rescue")):
+                self.assertRegex(c.refusal(1, "vm", *words).stderr, "level|rollback window")
+        for i in (1, 2):
+            self.upgrade(i)
+        self.until(lambda: c.command(1, "vm", "set", "box", "smbios.sku=1", "--dry-run"), "the level has risen")
+        self.assertEqual((self.pending(), [q.pid for q in c.qemus("box")]), ("", [guest]))
+        kill(c, "box")
+        c.command(1, "vm", "start", "box")
+        self.assertEqual(*((option(args, "-smbios"), [disk["serial"] for disk in devices(args, "virtio-blk-pci")])
+                           for args in (before, arguments(c, "box"))))
 
 
 class Logins(harness.ClusterCase):

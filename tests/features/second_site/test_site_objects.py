@@ -26,7 +26,8 @@ def running(c):
 class Basics(TwoSites):
     def test_an_application_fails_over_after_a_test_of_an_earlier_point(self):
         a, b = self.a, self.b
-        apply(a, BACK, FRONT, vm("db", networks=["back"], labels={"app": "shop"}))
+        apply(a, BACK, FRONT, vm("db", networks=["back"], labels={"app": "shop"}, smbios={"sku": "A7"},
+                                 disks=[disk("root", serial="D-1")]))
         run(a, "snapshot", "create", "db", "early", "--target", "nas")
         stop(a, "db")
         run(a, "vm", "disk", "add", "db", "data", "--size", "1MiB")
@@ -40,6 +41,8 @@ class Basics(TwoSites):
         run(b, *TAKE_OVER)
         self.assertEqual((volumes(b)["erp.data"]["id"], stamp_of(b, "erp.data")), (before, "sales"))
         self.assertEqual(get(b, "vm", "erp")["spec"]["networks"], get(a, "vm", "erp")["spec"]["networks"])
+        self.assertEqual((get(b, "vm", "erp")["spec"]["smbios"], get(b, "vm", "erp")["status"]["disk_serials"]),
+                         ({"sku": "A7"}, ["D-1", "data"]))
         b.wait_for(lambda: get(b, "load-balancer", "front")["status"]["node"], WAIT_S, "a node has the address")
 
 

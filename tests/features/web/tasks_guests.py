@@ -42,6 +42,21 @@ class GuestTasks:
         self.b.shows("2 of 2 in sync", "main")
         return node, 5 - node
 
+    def test_reset_a_login(self):
+        b, c, password = self.b, self.c, """a"b' $c\\ &<\u00e9"""
+
+        def inside(script):
+            return c.command(1, "vm", "exec", "locked", "--", "/bin/busybox", "sh", "-c", script).stdout
+        c.apply(1, c.with_agent(c.vm_yaml("locked")))
+        self.addCleanup(self.discard_vm, "locked")
+        c.wait_for(lambda: inside("echo up"), harness.BOOT_S, "its agent responds")
+        inside("rm -f /bin/chpasswd; printf '#!/bin/sh\\ncat >/changed\\n' >/bin/chpasswd; chmod +x /bin/chpasswd")
+        b.go("vms/locked")
+        b.choose("More", "Reset a login")
+        self.assertEqual(b.wait(lambda: b.find("[name=password]"), "the form").get_property("type"), "password")
+        b.submit("Apply", password=password)
+        self.assertEqual(inside("cat /changed"), "root:%s\n" % password)
+
     def guest_reads(self, vm, node, terminal, text, type_text):
         """Types again if necessary: a stream that is interrupted loses its input."""
         def has_read():
