@@ -22,7 +22,7 @@ COMMON = ("dir", "context", "timeout", "project", "site")
 REQUIRED = {"vm exec": "-- true", "volume export": "--node n1", "volume abandon-restore": "--accept-data-loss",
             "volume force": "--node n1 --accept-data-loss", "image capture": "--vm nosuch", "export": "--output x.ova",
             "backup export": "--node n1", "snapshot adopt": "--accept-data-loss", "cert pin": "-f n1/pki/node.crt",
-            "stack restore": "--target nosuch"}
+            "stack restore": "--target nosuch", "backup pause": "--for 1h"}
 
 
 def kedge(*args, **options):

@@ -96,6 +96,7 @@ class Direct(Case):
             path.write_bytes(data)
             plan = re.sub("(?m)^", "# ", self.c.command(1, "import", str(path), "--network", "none", "--yes").stdout)
             expected = self.c.command(1, "get", "vm", "x").stdout
+            self.c.command(1, "vm", "set", "x", "protect=false")
             self.c.command(1, "vm", "erase", "x", "--after", "0", "--yes")
             self.define(name, data, uploaded=True, networks=["none"])
             status = self.outcome(name)
@@ -107,7 +108,8 @@ class Direct(Case):
                              re.findall("(?m)^# (?:left out|changed|not used).*", plan))
             self.assertEqual(self.c.command(1, "get", "vm", name).stdout, re.sub(r"\bx\b", name, expected))
             self.assertNotIn("job-" + status["job"], str(self.c.kedge(1, "events")), "no image was made")
-        self.assertRegex(str(status["left_out"]), "not used: .*cpuunits")
+        self.assertRegex(str(status["left_out"]), "not used: .*efitype")
+        self.assertRegex(expected, "(?s)cpu-weight: 50.*protect: true")
         self.assert_holds("vma.firmware", VARIABLES.read_bytes(), offset=64 << 10)
 
     def test_several_vms_get_their_own_disks(self) -> None:
@@ -125,7 +127,7 @@ class Direct(Case):
         self.assertEqual([row["name"] for row in self.c.kedge(1, "volume", "ls")["volumes"] if row["filling"]], [])
 
     def test_a_failure_while_writing_leaves_nothing(self) -> None:
-        archive = qemu_hosts.vma(CONF, DRIVES)
+        archive = qemu_hosts.vma(CONF + "protection: 1\n", DRIVES)
         self.define("broken", archive[:archive.rindex(b"VMAE")], uploaded=True, networks=["none"])
         self.assertIn("clusters are missing", self.outcome("broken")["error"])
         self.assertIn("broken.disk1", str(self.c.kedge(1, "events")), "the volumes had been created")
