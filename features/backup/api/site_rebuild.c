@@ -60,23 +60,33 @@ void method_site_rebuild_plan(struct api *api, struct request *r)
 		backups_plan_rebuild(backup_state(api)->backups, r, &query);
 }
 
-/* Fills in the spec of a rebuild job. Only a permanent admin of the whole cluster may start one, or a hub that can
- * make anyone an admin anyway. */
-static int plan_job(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+/* Only a permanent admin of the whole cluster may start a rebuild. A hub with delegate-identity may start one that
+ * withholds the objects that give access: users and tokens from a backup of its choice would outlast its delegation. */
+static int check_caller(const struct principal *who, bool with_access, struct err *e)
 {
-	bool is_delegated = api->caller->delegation.is_hub && api->caller->delegation.identity;
+	bool is_delegated = who->delegation.is_hub && who->delegation.identity;
 
-	if (!(authorize_is_permanent(api->caller) || is_delegated) || api->caller->project[0])
+	if (!(authorize_is_permanent(who) || is_delegated) || who->project[0])
 		return err_set(
 			e, PROTO_E_DENIED,
 			"a rebuild can create lasting access; it requires a permanent admin of the whole cluster%s",
-			api->caller->delegation.is_hub ? ", or delegate-identity in the site's fleet link" : "");
-	if (backup_read_point(api, params, ret, e) < 0 ||
+			who->delegation.is_hub ? ", or delegate-identity in the site's fleet link" : "");
+	if (with_access && !authorize_is_permanent(who))
+		return err_set(e, PROTO_E_DENIED,
+			       "restoring users and tokens requires a permanent admin, not the hub: omit "
+			       "--restore-access, or run the command on a node of the site");
+	return 0;
+}
+
+/* Fills in the spec of a rebuild job. */
+static int plan_job(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	(void)unpack_bool(unpack_key(params, "restore_access"), &ret->with_access);
+	if (check_caller(api->caller, ret->with_access, e) < 0 || backup_read_point(api, params, ret, e) < 0 ||
 	    backup_read_name(params, "stack", ret->stack, sizeof ret->stack, e) < 0)
 		return e->code;
 	if (subject_kind(ret->source.key.uuid) != SUBJECT_CONFIGURATION)
 		return err_set(e, PROTO_E_INVALID, "expected a point of site:configuration, from site.rebuild_plan");
-	(void)unpack_bool(unpack_key(params, "restore_access"), &ret->with_access);
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
 	if (backup_wants_instant(params))
 		ret->instant = BACKUP_INSTANT_IF_IT_RAN;
