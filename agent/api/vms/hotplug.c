@@ -163,6 +163,18 @@ static void find_nic_alert(struct trouble_list *l, const struct store_vm *vm)
 			    report.nic_failure);
 }
 
+/* Will a restart release the removed disks of @vm? That of a container waits until its new image is in place. */
+static bool awaits_restart(const struct node *node, const struct store_vm *vm, const struct store_volume *removed)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(node, vm, &n);
+	bool is_filling = false;
+
+	for (size_t i = 0; i < n; i++)
+		is_filling |= disks[i].filling;
+	return container_is_read_once(removed->name) && (is_filling || vm->end_gen >= vm->gen);
+}
+
 void hotplug_find_alerts(struct trouble_list *l)
 {
 	size_t n_vms, n;
@@ -171,7 +183,7 @@ void hotplug_find_alerts(struct trouble_list *l)
 	for (size_t i = 0; i < n_vms; i++) {
 		const struct store_volume *v = node_detaching(l->api->node, &vms[i], &n);
 
-		if (n > 0)
+		if (n > 0 && !awaits_restart(l->api->node, &vms[i], v))
 			trouble_add(l, &core_alerts[ALERT_DISK_NOT_RELEASED], v->vm,
 				    "vm %s has not released the removed disk %s yet", v->vm, v->name);
 		find_nic_alert(l, &vms[i]);

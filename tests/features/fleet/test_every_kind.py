@@ -247,6 +247,8 @@ class Stack(Case):
                 self.hub.command(1, "import", directory, "--rollout", "shop")
             self.hub.command(1, "wait", "fleet-rollout", "shop", timeout=400)
             self.assertEqual(self.definitions(self.hub, ["vm"]), self.definitions(self.direct, ["vm"]))
+        for site in (self.hub, self.direct):
+            self.assertNotIn("has not released", site.command(1, "events", "--limit", "1000").stdout)
 
 
 class Networks(Case):
