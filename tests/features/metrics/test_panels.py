@@ -98,6 +98,10 @@ class Panels(unittest.TestCase):
             self.check("Sites with the " + title, {series % "current": 1, series % "previous": previous},
                        {'{site="a"}': 1})
 
+    def test_sites_are_counted_by_problem(self) -> None:
+        self.check("Sites with problems", {'kedge_fleet_problem_sites{problem="backups"}': 3},
+                   {'{problem="backups"}': 3})
+
 
 if __name__ == "__main__":
     harness.main()
