@@ -3,6 +3,7 @@
 #include "features/fleet/uplink.h"
 #include "features/updates/kinds/host_update.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -35,25 +36,34 @@ static bool is_about_node(const struct msgpack_object *alert)
 	return strncmp(code, "node-", strlen("node-")) == 0;
 }
 
-/* The disks of a VM are VM.DISK, and the members of a set SET-NUMBER. */
-static bool is_part(const char *object, const char *kind, const char *name)
+/* Is the object of @alert the one with @kind and @name, or a part of it? The disks of a VM are VM.DISK, and the members
+ * of a set SET-NUMBER. For an alert without a kind, the name decides. */
+static bool is_part(const struct msgpack_object *alert, const char *kind, const char *name)
 {
+	char object[NAME_BYTES_MAX] = "";
 	size_t n = strlen(name);
+	bool is_any = !unpack_key(alert, "object_kind"), is_volume = uplink_says(alert, "object_kind", "volume");
 
-	return strncmp(object, name, n) == 0 && (!object[n] || (object[n] == '.' && strcmp(kind, "vm") == 0) ||
-						 (object[n] == '-' && strcmp(kind, "vm-set") == 0));
+	(void)unpack_str(unpack_key(alert, "object"), object, sizeof object);
+	if (strncmp(object, name, n) != 0)
+		return false;
+	if (object[n] == '.' && strcmp(kind, "vm") == 0)
+		return is_any || is_volume;
+	if (object[n] == '-' && strcmp(kind, "vm-set") == 0)
+		return (is_any || is_volume || uplink_says(alert, "object_kind", "vm")) &&
+		       isdigit((unsigned char)object[n + 1]);
+	return !object[n] && (is_any || uplink_says(alert, "object_kind", kind));
 }
 
 static bool is_own(const struct fleet_record *r, const struct msgpack_object *alert)
 {
-	char object[NAME_BYTES_MAX] = "", kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 	const char *list = r->objects;
 
 	if (is_about_node(alert))
 		return strstr(list, HOST_UPDATE_KIND " ") != NULL;
-	(void)unpack_str(unpack_key(alert, "object"), object, sizeof object);
 	for (int n = 0; sscanf(list, "%63s %63s %n", kind, name, &n) == 2; list += n)
-		if (is_part(object, kind, name))
+		if (is_part(alert, kind, name))
 			return true;
 	return false;
 }

@@ -70,7 +70,7 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 		r->warnings += !is_critical;
 		r->backup_alerts +=
 			has_code(alert, " backup-overdue backup-damaged backup-at-risk backup-target-failing"
-					" backup-policy-unmatched backup-unusual ") ||
+					" backup-target-erasing backup-policy-unmatched backup-unusual ") ||
 			(r->has_backups && has_code(alert, " backup-uncovered "));
 		r->has_failed_update |= has_code(alert, " host-update-failed ");
 		r->has_overdue_update |=

@@ -68,10 +68,10 @@ class Peer:
         self.send(PING, 0)
         return self.receive() == [PING, 0]
 
-    def report(self, alert="", compliance=(0, 0, 0), months=NO_MONTHS, level=LOWEST_LEVEL):
+    def report(self, alert="", compliance=(0, 0, 0), months=NO_MONTHS, level=LOWEST_LEVEL, is_unverified=False):
         """@months are the fields of each struct fleet_month."""
         self.send(REPORT, "0.12.0", "viewer", 3, 3, 1, 1, int(bool(alert)), 0, alert, True, 0, *compliance, level,
-                  False, False, *[0] * 7, *months, level, "", False, False, 0, 0, False, False, False)
+                  False, False, *[0] * 7, *months, level, "", False, False, 0, 0, is_unverified, False, False)
         assert self.ping()
 
 

@@ -32,6 +32,8 @@ static const struct result_key alert_keys[] = {
 	{"severity", RESULT_STRING, FROM(severity), .values = "warning|critical"},
 	{"object", RESULT_STRING, VIA(trouble, object)},
 	{"project", RESULT_STRING | OR_ABSENT, VIA(trouble, project), .help = "whose operators may silence it"},
+	{"object_kind", RESULT_STRING | OR_ABSENT, VIA(trouble, object_kind),
+	 .help = "if a project can own the object"},
 	{"text", RESULT_STRING, VIA(trouble, text)},
 	{"since", RESULT_TIME | OR_NULL, FROM(since)},
 	{"remedy", RESULT_STRING | OR_NULL, VIA(trouble, remedy)},

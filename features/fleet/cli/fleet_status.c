@@ -27,6 +27,10 @@ static int fetch(const struct args *args, struct pack *out, struct err *e)
 			      ARGS(ARG_STR(args->n_words ? "name" : "after", args->n_words ? args->words[0] : after),
 				   ARG_IF(problem, ARG_STR("problem", problem))),
 			      &answer, e);
+		site = unpack_at(unpack_key(answer.result, "sites"), 0);
+		if (problem && site && !unpack_key(site, "problems"))
+			rc = err_set(e, PROTO_E_INVALID,
+				     "this hub's release cannot filter by problem: upgrade it, or omit --problem");
 		for (size_t i = 0; (site = unpack_at(unpack_key(answer.result, "sites"), i)); i++)
 			if (labels_match(args, site))
 				pack_copy(out, site);
@@ -103,13 +107,37 @@ static void scan_cell(struct table *t, const struct msgpack_object *scan, bool i
 		table_cell(t, "%s", is_offline ? "unknown" : "clean");
 }
 
-static void print_sites(const struct msgpack_object *sites)
+static void add_problems_cell(struct table *t, const struct msgpack_object *problems)
 {
-	static const char *const titles[] = {"SITE",       "RING", "HEALTH",  "NODES", "VMS",      "VERSION", "BACKUPS",
-					     "COMPLIANCE", "ROLE", "UPDATES", "SCAN",  "FAILOVER", "NOTE"};
+	char name[NAME_BYTES_MAX];
+	struct buf names = {0};
+
+	for (size_t i = 0; unpack_str(unpack_at(problems, i), name, sizeof name); i++)
+		buf_printf(&names, "%s%s", i ? "," : "", name);
+	buf_append(&names, "", 1);
+	table_cell(t, "%s", names.len > 1 ? (const char *)names.data : "-");
+	buf_free(&names);
+}
+
+static void print_sites(const struct msgpack_object *sites, bool shows_problems)
+{
+	const char *const titles[] = {"SITE",
+				      "RING",
+				      "HEALTH",
+				      "NODES",
+				      "VMS",
+				      "VERSION",
+				      "BACKUPS",
+				      "COMPLIANCE",
+				      "ROLE",
+				      "UPDATES",
+				      "SCAN",
+				      "FAILOVER",
+				      shows_problems ? "PROBLEMS" : "NOTE",
+				      "NOTE"};
 	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
+	table_begin(&t, ARRAY_LEN(titles) - !shows_problems, titles);
 	for (size_t i = 0; i < unpack_count(sites); i++) {
 		const struct msgpack_object *site = unpack_at(sites, i), *report = unpack_key(site, "report");
 		unsigned violations = (unsigned)number_of(unpack_key(report, "compliance"), "violations");
@@ -135,6 +163,8 @@ static void print_sites(const struct msgpack_object *sites)
 		updates_cell(&t, unpack_key(report, "updates"));
 		scan_cell(&t, unpack_key(report, "scan"), is_offline);
 		cell(&t, report, "failover");
+		if (shows_problems)
+			add_problems_cell(&t, unpack_key(site, "problems"));
 		if (unpack_is_map(report) && is_offline)
 			table_cell(&t, "last seen %s", text_of(site, "seen", text, sizeof text));
 		else if (unpack_key(report, "witnesses") && !number_of(report, "alerts"))
@@ -186,11 +216,11 @@ static void print_fleet(const struct args *args, const struct msgpack_object *st
 
 	if (option_flag(args, "--csv")) {
 		csv_export_tables();
-		print_sites(sites);
+		print_sites(sites, true);
 		return;
 	}
 	if (unpack_count(sites) > 0)
-		print_sites(sites);
+		print_sites(sites, option_value(args, "--problem") != nullptr);
 	else if (option_value(args, "--problem"))
 		(void)printf("no site has this problem\n");
 	else

@@ -40,6 +40,7 @@ static const struct alert_type alerts[] = {
 	 .remedy = "install tzdata-legacy on all nodes, or use the zone's current name, such as America/Los_Angeles"},
 	{.code = "time-zone-differs",
 	 .severity = ALERT_WARNING,
+	 .is_advisory = true,
 	 .cause = "VMs with `clock: local` run on nodes with different time zones, so Kedge cannot choose [the "
 		  "site's](nodes.md#guest-clocks). A failover would shift their clocks.",
 	 .remedy = "set `time-zone` in the placement policy, or give all nodes one zone with `timedatectl "

@@ -66,6 +66,23 @@ class Replacement(test_rebuild_state.Case):
         new.wait_for(lambda: [(status(new, name)["state"], status(new, name)["passed"]) for name in ("r", "more")]
                      == [("complete", 2)] * 2, 60, "both are complete")
 
+    def test_a_site_follows_the_hub_to_a_new_node(self) -> None:
+        def known() -> str:
+            return shop.kedge(1, "fleet-link", "show", "hub")["status"].get("hub_addresses", "")
+
+        hub, shop = self.enterContext(harness.NoGuests(1, name="hub", spare=1)), self.new_cluster("shop")
+        test_rollouts.enrol(hub, "a", shop)
+        hub.join(2, hub.token(1))
+        hub.start(2)
+        shop.wait_for(lambda: hub.node(2).listen in known(), 60, "the site knows the new node", poll=0.5)
+        hub.wait_for(lambda: hub.command(2, "node", "remove", "n1", "--yes", timeout=120), 180, "the old one leaves")
+        hub.kill_node(1)
+        shop.kill_node(1)
+        shop.start(1)
+        hub.apply(2, text_of(rollout(vm(description="1"))))
+        shop.wait_for(lambda: described(shop) == "1", 120, "the rollout arrives", poll=0.5)
+        shop.wait_for(lambda: known() == hub.node(2).listen, 60, "the site forgets the old node", poll=0.5)
+
     def test_a_replaced_site_restores_its_data_before_it_gets_a_rollout(self) -> None:
         def replace(name: str, *options: str) -> harness.Cluster:
             c = self.new_cluster(name)
@@ -96,6 +113,7 @@ class Replacement(test_rebuild_state.Case):
         new.command(1, "fleet-link", "set", "hub", "delegate-identity=false")
         self.assertIn("delegate-identity", hub.command(1, *rebuild, check=False, timeout=300).stderr)
         new.command(1, "fleet-link", "set", "hub", "delegate-identity=true")
+        self.assertIn("omit --restore-access", hub.refusal(1, *rebuild, "--restore-access", timeout=300).stderr)
         hub.command(1, *rebuild, timeout=300)
         wait_resumed()
         self.assertEqual(new.vm(1, "till")["uuid"], uuid)

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Routine changes to a fleet have no side effects, and the hub names the sites that need its administrator."""
+import contextlib
 import csv
 import json
+import sqlite3
 import time
 
 import fleets
@@ -134,6 +136,21 @@ class Changes(test_convergence.Case):
             cluster.command(1, "backup-target", "rm", "t")
             self.c.wait_for(lambda left=left: [a["object"] for a in alerts()] == left, 60, "the site has recovered")
 
+    def test_the_alert_of_a_namesake_fails_no_rollout(self) -> None:
+        def is_recorded() -> bool:
+            return any(alert["since"] for alert in self.a.alerts_with("vm-not-running"))
+
+        def state() -> str:
+            return fleets.sites(self.c)["a"]["rollouts"][0]["state"]
+
+        self.a.apply(1, text_of(vm("giant", memory="4TiB", networks=[])))
+        self.addCleanup(self.a.command, 1, "vm", "rm", "giant", "--yes", "--wait")
+        self.apply(rollout(secret("giant", "one"), soak="1h"))
+        self.c.wait_for(lambda: state() == "soaking", 60, "the soak begins", poll=0.5)
+        self.a.command(1, "vm", "start", "giant")
+        self.c.wait_for(is_recorded, 120, "the VM has an alert", poll=0.5)
+        self.c.holds_for(lambda: state() == "soaking", 5, "the secret is not at fault")
+
     def test_a_plan_succeeds_while_a_site_is_offline(self) -> None:
         self.b.kill_node(1)
         self.wait_health("b", "offline")
@@ -142,6 +159,37 @@ class Changes(test_convergence.Case):
         self.b.start(1)
         self.wait_online("b")
         self.assertEqual(codes, [0, 2])
+
+
+class Problems(test_convergence.Case):
+    slow = True
+
+    def test_an_unverified_failover_and_an_old_version_outlast_a_restart_of_the_hub(self) -> None:
+        def problems() -> dict[str, list[str]]:
+            return {name: row["problems"] for name, row in fleets.sites(self.c).items()}
+
+        def count_stored() -> int:
+            with contextlib.closing(sqlite3.connect(f"file:{self.c.node(1).dir}/state.db?mode=ro", uri=True)) as db:
+                return len(db.execute("SELECT 1 FROM resources WHERE kind='fleet-site' AND length(status)").fetchall())
+
+        level = previous_release.current_level()
+        self.c.wait_for(lambda: self.c.status()["level"] == level, 60, "the hub has its level")
+        for name, report in (("well", {}), ("frail", {"is_unverified": True}), ("old", {"level": level - 1})):
+            peer = self.enterContext(fleets.Peer(self.c, "site:" + name, fleets.enrol(self.c, name)))
+            peer.report(**{"level": level, **report})
+        self.assertEqual(self.wait_alert("fleet-version-old", "old"), "the software is out of date at site old")
+        self.assertEqual(problems(), {"well": [], "frail": ["failover"], "old": ["version"]})
+        self.assertEqual(self.c.alerts_with("fleet-failover-unverified"), [], "a resync has time to end")
+        for problem in ("failover", "version"):
+            series = f'kedge_fleet_problem_sites{{problem="{problem}"}}'
+            self.c.wait_for(lambda series=series: exported(self.c, 1)[series] == 1, 30, series)
+        self.assertRegex(self.c.command(1, "fleet", "status", "--problem", "any").stdout,
+                         r"PROBLEMS +NOTE\nfrail .* failover .*\nold .* version .*\n$")
+        self.c.wait_for(lambda: count_stored() == 3, 60, "the reports are stored", poll=0.5)
+        self.restart_hub()
+        self.assertEqual(self.wait_alert("fleet-failover-unverified", "frail"),
+                         "failover is at risk or unverified at site frail")
+        self.wait_alert("fleet-version-old", "old")
 
 
 class Waiting(test_rollouts.Case):
@@ -183,6 +231,8 @@ class PreviousRelease(test_convergence.Case):
         old.apply(1, text_of(site("b", secrets="one: 1\ntwo: 2")))
         self.assertIn("requires cluster feature level",
                       old.command(1, "fleet-site", "set", "b", "secrets.one=3", check=False).stderr)
+        old.wait_for(lambda: fleets.sites(old), 60, "the site is listed")
+        self.assertIn("problem", old.refusal(1, "fleet", "status", "--problem", "backups").stderr)
 
     def test_a_schedule_passes_to_the_hub_with_the_upgrade(self) -> None:
         def schedule() -> str:

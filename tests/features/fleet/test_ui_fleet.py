@@ -24,7 +24,7 @@ class Fleet(Case):
             peer.report("<b>markup</b>", (3, 2, 0))
             stand_ins.call(self.c.node(1), "resource.apply", session=1, num=1,
                            documents=[{"kind": "fleet-rollout", "name": "tills", "documents": "kind: ["}])
-            for text in ("<b>markup</b>", "2 violations", "0.12.0", "stopped"):
+            for text in ("<b>markup</b>", "2 violations", "0.12.0", "stopped", "viewer version"):
                 self.b.shows(text, "main")
         self.b.shows("Last seen", "main")
 
