@@ -33,9 +33,9 @@ export type AdviceList = {
 };
 
 export type Alert = {
-  code: string; severity: 'warning' | 'critical'; object: string; project?: string; object_kind?: string; text: string;
-  since: string | null; remedy: string | null; caused_by?: Cause; symptom_of?: string; silence?: Silence;
-  advisory?: boolean;
+  code: string; severity: 'warning' | 'critical'; object: string; project?: string; object_kind?: string;
+  text: string; since: string | null; remedy: string | null; caused_by?: Cause; symptom_of?: string;
+  silence?: Silence; advisory?: boolean;
 };
 
 export type Assessment = {
