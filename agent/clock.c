@@ -20,32 +20,58 @@ static bool differs(int64_t by)
 	return llabs(by) > (int64_t)CLOCK_DIFFERS;
 }
 
+static size_t count_voters(const struct consensus_view *raft)
+{
+	size_t voters = 0;
+
+	for (size_t i = 0; i < raft->n_members; i++)
+		voters += raft->members[i].role == CONSENSUS_VOTER;
+	return voters;
+}
+
+/* Collects the clocks of the voters that have told theirs. A member that has handed over its vote still has a clock, so
+ * all count while there are fewer than three voters. Returns how many there are; 0: they are no quorum. */
+static size_t collect_votes(struct agent *agent, const struct consensus_view *raft,
+			    struct clock_vote ret[static NODES_MAX + 1])
+{
+	size_t n = 0, told_voters = 0, voters = count_voters(raft);
+	struct node_peer_status s;
+
+	for (size_t i = 0; i < raft->n_members && n <= NODES_MAX; i++) {
+		node_id_t node = raft->members[i].node;
+		bool is_voter = raft->members[i].role == CONSENSUS_VOTER;
+
+		if (!is_voter && voters >= 3)
+			continue;
+		node_peer_status(agent->node, node, &s);
+		if (node != agent->config.id && !(s.lease && s.info.wall))
+			continue;
+		ret[n++] = (struct clock_vote){node == agent->config.id ? behind_own() : s.ahead,
+					       s.info.clock_sync == CLOCK_SYNC_YES};
+		told_voters += is_voter;
+	}
+	return told_voters > voters / 2 ? n : 0;
+}
+
 /* How far is the cluster's time behind that of most voters? False: too few have told theirs. */
 static bool behind_most(struct agent *agent, int64_t *ret, enum clock_outcome *ret_outcome)
 {
-	struct node_peer_status s;
 	struct consensus_view raft;
 	struct clock_vote votes[NODES_MAX + 1];
 	struct store_cluster cluster = {0};
-	size_t n = 0, voters = 0;
+	size_t n;
 
 	consensus_view(agent->consensus, &raft);
-	for (size_t i = 0; i < raft.n_members; i++) {
-		node_id_t node = raft.members[i].node;
-
-		if (raft.members[i].role != CONSENSUS_VOTER || n > NODES_MAX)
-			continue;
-		voters++;
-		node_peer_status(agent->node, node, &s);
-		if (node == agent->config.id || (s.lease && s.info.wall))
-			votes[n++] = (struct clock_vote){node == agent->config.id ? behind_own() : s.ahead,
-							 s.info.clock_sync == CLOCK_SYNC_YES};
-	}
-	if (n <= voters / 2)
+	n = collect_votes(agent, &raft, votes);
+	if (n == 0)
 		return false;
 	store_cluster(agent->store, &cluster);
 	if (agent->clock_is_checked || cluster.wall < agent->inherited_time)
 		agent->inherited_time = cluster.wall;
+	/* The absent members might confirm the log, so an only voter needs a time server to overrule it. */
+	if (n == 1 && raft.n_members > 1 && !votes[0].is_synchronized &&
+	    clock_wall() + CLOCK_DIFFERS < agent->inherited_time)
+		n = 0;
 	*ret_outcome = cluster_time_vote(votes, n, clock_cluster(), agent->inherited_time, ret);
 	return true;
 }

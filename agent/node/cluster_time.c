@@ -29,7 +29,7 @@ enum clock_outcome cluster_time_vote(const struct clock_vote *votes, size_t n, u
 	bool is_log_confirmed = false;
 	size_t count = 0;
 
-	CHECK(n > 0 && n <= ARRAY_LEN(counted));
+	CHECK(n <= ARRAY_LEN(counted));
 	for (size_t i = 0; i < n; i++)
 		is_log_confirmed |= !is_before(now + (usec_t)votes[i].ahead, logged);
 	for (size_t i = 0; i < n; i++) {

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Faults of a member's machine that stop nothing yet: its clock, its inodes, and the memory of other programs."""
+import datetime
 import json
 import os
 import pathlib
@@ -85,6 +86,12 @@ class WithClocks(harness.Cluster):
         with open(self.node(i).dir + ".behind", "ab") as f:
             f.truncate(behind)
 
+    def seconds_behind(self) -> float:
+        """Of the cluster's time, by the event of a new token."""
+        self.token(1)
+        stamp = self.kedge(1, "events", "--limit", "1")["events"][-1]["time"]
+        return time.time() - datetime.datetime.fromisoformat(stamp).timestamp()
+
     def wait_clock_alerts(self, *expected: tuple[str, str]) -> dict[tuple[str, str], str]:
         def check() -> list[dict[tuple[str, str], str]]:
             found = alerts(self, WRONG, UNSYNCHRONIZED)
@@ -121,11 +128,26 @@ class Clocks(unittest.TestCase):
         c.wait_for(lambda: alerts(c, WRONG, UNSYNCHRONIZED) == expected, 20, "the majority is blamed", poll=0.2)
 
         c.set_clock(follower, behind=3 * 3600)
+        c.wait_for(lambda: c.seconds_behind() > 3600, 20, "the cluster's time follows all clocks", poll=0.5)
         c.wait_clock_alerts(*((UNSYNCHRONIZED, f"n{i}") for i in (leader, WITNESS)))
         c.set_clock(follower)  # nor does a wrong majority outvote a synchronized clock
         expected = {(WRONG, f"n{i}"): f"node n{i}: its clock is 3 hours behind that of n{follower}"
                     for i in (leader, WITNESS)}
         c.wait_for(lambda: alerts(c, WRONG, UNSYNCHRONIZED) == expected, 20, "the majority is blamed", poll=0.2)
+
+    def test_an_only_voter_does_not_set_the_time_back(self) -> None:
+        c = self.enterContext(ClocksWithWitness("only-voter"))
+        c.apply(1, "kind: placement-policy\nname: default\nvote-handover-after: 5s\n")
+        c.kill_node(2)
+        c.wait_for(lambda: c.status(1)["only_voter"] == "n1", 60, "n1 has all votes")
+        blamed = {(WRONG, "n1"): "node n1: its clock is 3 hours behind that of the cluster"}
+        c.set_clock(1, behind=3 * 3600)  # even with NTP
+        c.wait_for(lambda: alerts(c, WRONG) == blamed, 20, "the witness's clock still counts", poll=0.2)
+        c.kill_node(WITNESS)
+        c.kill_node(1)
+        c.set_clock(1, behind=3 * 3600, has_ntp=False)
+        c.start(1)
+        c.wait_for(lambda: alerts(c, WRONG) == blamed, 20, "the time continues from the log", poll=0.2)
 
     def test_a_single_node_without_ntp_has_a_grace_period(self) -> None:
         c = self.enterContext(ClocksAlone(1, name="clock"))
