@@ -18,7 +18,8 @@ export function roleOf(node: ClusterNode): string {
 
 /** In the words of cli/output/wording.c. */
 export function toleranceOf(status: Status): string {
-  const survivable = status.failover === 'no' && !status.only_voter ? status.survives_failure_of ?? [] : [];
+  if (status.only_voter) return status.may_fail ?? '';
+  const survivable = status.failover === 'no' ? status.survives_failure_of ?? [] : [];
   return `${status.may_fail ?? ''}${survivable.length ? ` The cluster survives the failure of ${survivable.join(' or ')}.` : ''}`
     .replace('Any one node may fail', 'The cluster survives the failure of any one node')
     .replace('No node may fail:', 'To survive the failure of a node,')
