@@ -336,8 +336,11 @@ class Others(Shop):
                    "each node is named")
         c.command(i, "delete", "network", "nowhere")
         self.assertEqual(self.create("till", extra="networks: [lan, tills, tagged]\n"), 3)
-        c.wait_for(lambda: len([p for p in self.problems() if ("n1" in p or "n2" in p) and "take over" not in p]) == 3,
+        rehearsed = "node n2 could not take over vm till: "  # its rehearsal fails a little later
+        c.wait_for(lambda: len([p for p in self.problems() if ("n1" in p or "n2" in p) and rehearsed not in p]) == 3,
                    20, "status names them")
+        c.wait_for(lambda: any(rehearsed in p and "tagged" in p for p in self.problems()), 60,
+                   "the rehearsal fails for the same reason")
         c.kill_node(3)
         self.assertEqual(c.wait_for(lambda: c.runs_on("till", but=(3,)), 60, "it runs on"), 1)
         c.start(3)
