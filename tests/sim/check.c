@@ -125,7 +125,7 @@ static void check_votes(struct world *w, unsigned node)
 	unsigned voters = 0, wanted = SIM_NODES > 3 ? node_policy(w->hosts[node].node)->voters : SIM_NODES;
 	struct consensus_view raft;
 
-	if (w->witness && w->dead && !w->is_wan) /* M29 */
+	if (w->witness && w->dead && !w->hosts[w->dead].up && !w->is_wan) /* M29; a pending boot can revive it */
 		wanted = 1;
 	consensus_view(w->hosts[node].consensus, &raft);
 	for (size_t i = 0; i < raft.n_members; i++)
