@@ -23,6 +23,8 @@
 #define LOOK_EVERY (100 * USEC_PER_MS)
 #define RECOVERY   (20 * USEC_PER_SEC)
 
+static constexpr usec_t HANDOVER = 45 * USEC_PER_SEC; /* less than the default, which keeps the histories short */
+
 struct sequence {
 	const char *events;
 	enum end_state end;
@@ -41,7 +43,7 @@ static const struct sequence recorded[] = {
 	{"b-a.l.a-", END_NO_MAJORITY, "vote-handover", "never"},
 	{"p,a-b-", END_KEPT, "late-replicas", "keep"},
 	{"b2l.b-", END_CHANGING, nullptr, nullptr}, /* the gap 2 ends when there are two voters */
-	{"b,b=a-", END_UNARMED, nullptr, nullptr},  /* the gap = ends when a replica has caught up */
+	{"b,b=a-", END_UNARMED, nullptr, nullptr},  /* the gap = ends when the last replica has caught up */
 };
 
 bool sim_sequences_reach(enum end_state state)
@@ -83,6 +85,8 @@ void sim_set_policy(struct world *w, const char *field, const char *value)
 	pack_map(&p);
 	pack_kv_str(&p, "name", c.key.name);
 	pack_kv_str(&p, field, value);
+	if (w->sequences)
+		pack_kv_str(&p, "vote-handover-after", "45s"); /* HANDOVER */
 	pack_end(&p);
 	c.spec = (struct message_bin){spec.data, spec.len};
 	command_begin(&(struct command_head){.actor = "client", .bodies = 1}, &entry);
@@ -101,9 +105,11 @@ void sim_set_policy(struct world *w, const char *field, const char *value)
 
 void sim_votes_settle(struct world *w)
 {
-	if (!w->witness || !w->dead)
+	constexpr usec_t limit = 300 * USEC_PER_SEC + 6 * RECOVERY; /* the default wait, and the steps with `wan` */
+
+	if (!w->witness || !w->dead || w->hosts[w->dead].up)
 		return;
-	for (usec_t end = w->now + 6 * RECOVERY; !w->violation && w->now < end; sim_run(w, w->now + USEC_PER_SEC))
+	for (usec_t end = w->now + limit; !w->violation && w->now < end; sim_run(w, w->now + USEC_PER_SEC))
 		if (votes_only_voter(sim_alive(w)->node))
 			break;
 	sim_run(w, w->now + RECOVERY / 4);
@@ -165,23 +171,22 @@ static bool happen(struct site *s, char event)
 static bool has_caught_up(const struct world *w)
 {
 	for (unsigned vm = 0; vm < SIM_VMS; vm++)
-		if (w->volumes[vm].s.row.members[0].in_sync && w->volumes[vm].s.row.members[1].in_sync)
-			return true;
-	return false;
+		if (!w->volumes[vm].s.row.members[0].in_sync || !w->volumes[vm].s.row.members[1].in_sync)
+			return false;
+	return true;
 }
 
 static usec_t length_of(struct site *s, char gap)
 {
 	struct world *w = s->w;
-	usec_t handover = 45 * USEC_PER_SEC;
 
 	if (gap == '.')
 		return sim_random(w, USEC_PER_SEC);
 	if (gap == ',')
 		return 4 * USEC_PER_SEC + sim_random(w, 8 * USEC_PER_SEC);
 	if (gap == '~')
-		return handover - USEC_PER_SEC + sim_random(w, 8 * USEC_PER_SEC);
-	return (powered(w) & nodes_of(w, 'p')) == nodes_of(w, 'p') ? 2 * handover + RECOVERY : COLD_WAIT + RECOVERY;
+		return HANDOVER - USEC_PER_SEC + sim_random(w, 8 * USEC_PER_SEC);
+	return (powered(w) & nodes_of(w, 'p')) == nodes_of(w, 'p') ? 2 * HANDOVER + RECOVERY : COLD_WAIT + RECOVERY;
 }
 
 static void wait_out(struct site *s, char gap)
@@ -277,8 +282,7 @@ void sim_sequences_run(struct world *w)
 	else
 		generate(w, events);
 	sim_run(w, RECOVERY);
-	if (q.field)
-		sim_set_policy(w, q.field, q.value);
+	sim_set_policy(w, q.field ? q.field : "vote-handover", q.field ? q.value : "always");
 	s.handover = q.field && strcmp(q.field, "vote-handover") == 0 ? q.value : "always";
 	s.may_keep = q.field && strcmp(q.field, "late-replicas") == 0;
 	sim_site_watch(&s);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Disks whose syncs take up to a second and block the agent. The leader fails, and the others must carry on (P6). */
+#include "tests/sim/sequences.h"
 #include "tests/sim/world.h"
 
 #define FORMED_AFTER   (5 * USEC_PER_SEC)
@@ -72,6 +73,7 @@ void sim_slow_syncs_run(struct world *w)
 	sim_run(w, w->now + SETTLED_AFTER);
 	if (led_term(w) > term + 2)
 		sim_violate(w, "P6", "leaders do not last with slow disks");
+	sim_votes_settle(w);
 	if (!w->violation)
 		sim_check_end(w);
 }

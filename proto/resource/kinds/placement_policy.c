@@ -56,7 +56,7 @@ static const struct field fields[] = {
 	 ENUM(vote_handover, "always", "node-down", "never"), .preset = "always", .in_specs = true,
 	 .level = FEATURE_LIVING_VOTES},
 	{"vote-handover-after", "how long that member must be away", DURATION(vote_handover_after),
-	 .min = 5 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "45s", .in_specs = true,
+	 .min = 5 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "5m", .in_specs = true,
 	 .level = FEATURE_LIVING_VOTES},
 	{"late-replicas",
 	 "what becomes of the replicas of a node that returns late from a power loss of all nodes; keep guards against "

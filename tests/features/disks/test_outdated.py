@@ -34,7 +34,6 @@ class OutdatedPair(unittest.TestCase):
 
     def test_one_command_continues(self) -> None:
         c = self.enterContext(witnessed.Witnessed("outdated", guests=True))
-        c.apply(1, "kind: placement-policy\nname: default\nvote-handover-after: 1h\n")  # it fails before a handover
         c.wait_for(lambda: all(n["disk_free_bytes"] for n in c.status(1)["nodes"][:2]), DEADLINE, "disks")
         dead = c.create("till", extra=DISKS)
         left, name, names = 3 - dead, "n%d" % dead, ("archive.root", "till.data", "till.root")
