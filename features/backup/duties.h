@@ -24,6 +24,10 @@ bool duties_exceed_vms(const struct backup_plan *plan);
 /* Returns a bit for each policy that selects @vm, even if that is a standby or has no disks. */
 uint32_t duties_selecting(const struct backup_plan *plan, struct store *store, const struct store_vm *vm);
 
+/* Returns the earliest time for the first backup of a subject that was @copied then. A restored copy waits for the
+ * policy's next regular time, because such a copy is usually a test and is deleted before then. */
+usec_t backup_first_run(const struct backup_policy_spec *policy, usec_t copied, usec_t wall);
+
 /* Returns whether a policy backs up the subject with the ID @uuid to a target outside the cluster. */
 bool duties_cover(const struct backup_plan *plan, const char *uuid);
 

@@ -316,11 +316,9 @@ static bool predates_change(const struct store_repository *row, usec_t change, u
 	return row->newest < change && change <= wall;
 }
 
-/* Returns the earliest time for a subject's first backup. A restored copy waits for the policy's next regular time,
- * because such a copy is usually a test and is deleted before then. */
-static usec_t first_run(const struct backup_policy_spec *policy, const struct backup_duty *duty, usec_t wall)
+usec_t backup_first_run(const struct backup_policy_spec *policy, usec_t copied, usec_t wall)
 {
-	return run_after(policy->schedule, policy->interval, duty->copied, wall);
+	return run_after(policy->schedule, policy->interval, copied, wall);
 }
 
 usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
@@ -341,7 +339,7 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 			continue;
 		due = larger(earliest, run_after("", stricter(backoff, policy->interval), row->attempted, wall));
 		if (!row->newest)
-			due = larger(due, first_run(policy, duty, wall));
+			due = larger(due, backup_first_run(policy, duty->copied, wall));
 		else if (!predates_change(row, duty->rolled_back, wall))
 			due = larger(due, next_point_due(policy, row->newest, wall));
 		next = stricter(next, next_open(policy, due, wall));

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Starts queries: tasks that answer a request, and have a deadline. */
 #include "features/backup/internal.h"
+#include "features/backup/snapshot_name.h"
+
+#include <errno.h>
 
 #define QUERY_TIME_MAX     (120 * USEC_PER_SEC)
 #define DRY_RUN_TIME_MAX   (20 * USEC_PER_SEC) /* for a rollback's dry run; less than the client's timeout */
-#define PRECHECK_TIME_MAX  (10 * USEC_PER_SEC) /* for the check before a rollback; the job checks again */
+#define PRECHECK_TIME_MAX  (10 * USEC_PER_SEC) /* for a check before a job; the job checks again */
 #define QUERIES_MAX        16
 #define VIEWER_QUERIES_MAX 12 /* lower, to leave slots for the listings that restores need */
 
@@ -50,6 +53,19 @@ void backups_check_rollback(struct backups *b, struct request *r, const struct b
 					   .time_max = is_dry_run ? DRY_RUN_TIME_MAX : PRECHECK_TIME_MAX};
 
 	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_precheck);
+}
+
+static void check_snapshot_name(struct task *t)
+{
+	if (take_find_snapshot(t, t->spec.name) == -EINVAL)
+		t->error.code = PROTO_E_INVALID;
+	else
+		t->error = (struct err){0};
+}
+
+void backups_check_snapshot_name(struct backups *b, struct request *r, const struct backup_job *job)
+{
+	start_query(b, r, &(struct backup_query){.time_max = PRECHECK_TIME_MAX}, job, check_snapshot_name);
 }
 
 void backups_dry_run_deletion(struct backups *b, struct request *r, const struct backup_job *job)

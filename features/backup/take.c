@@ -9,6 +9,7 @@
 #include "features/backup/freezing.h"
 #include "features/backup/partial.h"
 #include "features/backup/skipped_mounts.h"
+#include "features/backup/snapshot_name.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -432,9 +433,7 @@ static int mark(struct task *t, struct capture *c)
 	return mark(t, c);
 }
 
-/* Looks for an existing snapshot @name. Returns 0 if there is none, 1 if an earlier attempt of this job has taken it,
- * and -EINVAL if the name is otherwise in use. */
-static int find_snapshot(struct task *t, const char *name)
+int take_find_snapshot(struct task *t, const char *name)
 {
 	struct operation list = {.task = t, .request = {.operation = REPOSITORY_LIST, .query.named = true}};
 	int rc = operation_run(&list);
@@ -465,7 +464,7 @@ static int open_repository(struct operation *op, const char *name)
 	if (rc < 0 || !name[0])
 		return rc;
 	rc = repository_row(op->task, &row);
-	return rc == 0 && row.points > points ? find_snapshot(op->task, name) : rc;
+	return rc == 0 && row.points > points ? take_find_snapshot(op->task, name) : rc;
 }
 
 /* Warns if the backup has not updated its lookup files (B24). */
@@ -563,7 +562,7 @@ int take_point(struct task *t, const char *name)
 	if (rc == 0)
 		rc = repository_row(t, &row);
 	if (rc == 0 && name[0] && row.points > 0)
-		rc = find_snapshot(t, name);
+		rc = take_find_snapshot(t, name);
 	if (rc == 0)
 		rc = t->backups->builtin_ops->check_quota(t);
 	if (rc != 0)

@@ -2,13 +2,15 @@
  * Collects the effects of a change as packed maps. */
 #include "agent/api/objects/effects.h"
 
+#include "agent/api/objects/field_warning.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 
 #define SHOWN_BYTES_MAX (FRAME_BYTES_MAX / 4)
 
 struct effect_row {
-	const char *effect, *kind, *name, *text;
+	const char *effect, *kind, *name, *text, *field;
 };
 
 #define S struct effect_row
@@ -17,6 +19,7 @@ static const struct result_key effect_keys[] = {
 	{"kind", RESULT_STRING, FROM(kind)},
 	{"name", RESULT_STRING, FROM(name)},
 	{"text", RESULT_STRING, FROM(text)},
+	{"field", RESULT_STRING | OR_ABSENT, FROM(field), .help = "of the document, if a warning is about one"},
 	{0},
 };
 #undef S
@@ -46,7 +49,13 @@ void effect_add(struct buf *effects, enum effect effect, const char *kind, const
 	(void)vsnprintf(all, sizeof all, fmt, ap);
 	va_end(ap);
 	text_fit(text, sizeof text, all);
-	result_encode(&effect_result, &(struct effect_row){names[effect], kind, name, text}, effects);
+	result_encode(&effect_result, &(struct effect_row){names[effect], kind, name, text, nullptr}, effects);
+}
+
+void effect_warn_at(struct buf *effects, const char *kind, const char *name, const char *field, const char *text)
+{
+	if (effects)
+		result_encode(&effect_result, &(struct effect_row){"warning", kind, name, text, field}, effects);
 }
 
 /* Puts the effects that fit a response, if @out is given. Returns the number of the others. */

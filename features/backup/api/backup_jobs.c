@@ -4,11 +4,13 @@
 
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/objects/jobs.h"
+#include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/freeze_params.h"
 #include "agent/api/requests/scope.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/internal.h"
 #include "features/backup/results.h"
+#include "features/backup/snapshot_name.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -340,6 +342,22 @@ int method_backup_run(struct api *api, const struct msgpack_object *params, stru
 {
 	return backup_create_job(api, params, unpack_key(params, "snapshot") ? BACKUP_JOB_SNAPSHOT : BACKUP_JOB_TAKE,
 				 plan_run, c, e);
+}
+
+void method_backup_check_run(struct api *api, struct request *r)
+{
+	const struct principal *caller = api->caller;
+	struct backup_job job = {0};
+	struct store_repository row;
+	int rc;
+
+	api->caller = &r->who;
+	rc = plan_run(api, r->params, &job, &(struct err){0});
+	api->caller = caller;
+	if (rc == 0 && job.name[0] && store_repository(api->store, &job.source.key, &row) && row.points > 0)
+		backups_check_snapshot_name(backup_state(api)->backups, r, &job);
+	else
+		ctl_answer(r, 0, "", nullptr);
 }
 
 int backup_plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)

@@ -11,6 +11,7 @@
 #include "features/backup/backup.h"
 #include "features/backup/browse/results.h"
 #include "features/backup/results.h"
+#include "features/backup/snapshot_name.h"
 #include "features/metrics/api/feature.h"
 #include "features/metrics/runs.h"
 #include "features/planning/planning.h"
@@ -48,6 +49,8 @@ static const struct method methods[] = {
 	 .catches_up = true, .local = method_backup_prune_dry_run},
 	{DRY_RUN "backup.forget", METHOD_LOCAL, VERB_WRITE, "vm", params_backup_point, .is_strict = true,
 	 .catches_up = true, .local = method_backup_forget_dry_run, .scope = SCOPE_FILTERED},
+	{DRY_RUN "backup.run", METHOD_CHANGE, VERB_OPERATE, "vm", params_backup_run, .is_strict = true,
+	 .local = method_backup_check_run, .change = method_backup_run, .scope = SCOPE_FILTERED},
 	{DRY_RUN "backup.rollback", METHOD_CHANGE, VERB_WRITE, "vm", params_backup_rollback, .is_strict = true,
 	 .local = method_backup_check_rollback, .change = method_backup_rollback, .scope = SCOPE_FILTERED},
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,

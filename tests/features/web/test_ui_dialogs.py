@@ -48,8 +48,11 @@ class Dialogs(ui_site.SiteCase):
         b.wait(lambda: (b.value("set"), b.value("backend-network")) == ("shop", "back"), "the set is chosen")
         self.assertEqual(b.texts(":is(label, legend):has(.required)"),
                          ["Name *", "Address *", "Match labels *", "Ports *", "Port *"])
-        for name, text in {"name": "front", "address": "10.77.0.80", "ports.0.port": "80"}.items():
+        for name, text in {"name": "front", "address": "10.78.0.80", "ports.0.port": "80"}.items():
             b.fill(name, text)
+        b.click("Preview changes")
+        b.shows("outside the nodes' subnets, such as 10.77.0.0/24", "[name=address] + .fault")
+        b.fill("address", "10.77.0.80")
         b.click(selector="details:has([name='check.type']) > summary")
         b.fill("check.type", "none")  # a stand-in serves nothing
         self.apply("Create load balancer front")
@@ -113,6 +116,32 @@ class Dialogs(ui_site.SiteCase):
         b.submit("Set aside")
         b.shows("left.root-old1", "h1")
 
+    def test_several_vms_are_previewed(self):
+        b = self.b
+        self.run_vm("bulk-bound", placement={"nodes": ["n2"]})
+        self.run_vm("bulk-free")
+        b.go("vms")
+        for name in ("bulk-bound", "bulk-free"):
+            b.click("Select " + name, "input")
+        b.choose("More", "Move")
+        b.shows("This would be refused for bulk-bound", "dialog .preview")
+        self.assertNotIn("refused for bulk-free", b.text("dialog"))
+        b.submit("Cancel")
+        b.click("Label", "main button")
+        b.fill("name", "not a label")
+        b.shows("This would be refused for bulk-free", "dialog .preview")
+
+    def test_a_new_policy_warns_of_a_restored_copy(self):
+        c = self.c
+        self.add_target("shelf")
+        self.define(stand_ins.vm("model", run=False))
+        self.until(lambda: c.command(1, "vm", "clone", "model", "replica"), "the copy is made")
+        for vms, expected in ((["model", "replica"], ["replica"]), (["model"], [])):
+            plan = self.api.ok("POST", "/v1/backup-policies?dry_run=true",
+                               {"kind": "backup-policy", "name": "nightly", "target": "shelf", "vms": vms})
+            self.assertEqual([effect["name"] for effect in plan.get("effects", [])
+                              if "restored copy" in effect["text"]], expected)
+
     def test_firewall_rules_in_either_order(self):
         b = self.b
         host, lan = {"from": "10.77.0.9"}, {"from": "10.77.0.0/24", "deny": True}
@@ -164,6 +193,7 @@ class Dialogs(ui_site.SiteCase):
         self.until(lambda: c.command(1, "snapshot", "create", "origin", "first"), "the snapshot is taken")
         self.begin("vms/origin/backups", "Create snapshot")
         b.fill("name", "first")
+        b.shows("already exists", "dialog .preview")
         b.click("Create snapshot", "dialog button")
         b.shows("already exists", "dialog [role=alert]")
         b.submit("Cancel")
@@ -241,7 +271,7 @@ class Dialogs(ui_site.SiteCase):
                     {"kind": "notification", "name": "hook", "url": "https://" + ui_site.CLOSED_PORT,
                      "secret": "hook-login"})
         self.begin("notifications/hook", "Delete")
-        self.b.click(selector="[name=secret-hook-login]")
+        self.b.shows("Also delete the secret hook-login", "dialog")
         self.b.submit("Delete")
         self.assertEqual(self.api.request("GET", "/v1/secrets/hook-login").status, 404)
 

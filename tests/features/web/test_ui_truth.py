@@ -147,6 +147,12 @@ class Site(ui_site.SiteCase):
         faults += self.inspect("no quorum", usual, None)
         b.go("load-balancers")
         b.shows("front unknown unknown unknown unknown", "main")
+
+        self.c.kill_node(1)
+        b.shows("Connection to n1 lost", ".banner")
+        for address in SOME_PAGES:
+            b.go(address)
+            faults += ["no connection, #/%s: %s" % (address, text) for text in self.check("greenStates", None)]
         self.assertFalse(faults, "\n" + "\n".join(faults))
 
 
@@ -162,7 +168,7 @@ class AllPages(Site):
         self.start_afresh()
         self.b.script("""document.querySelector('main').insertAdjacentHTML('beforeend', `<p class=empty>No luck.</p>
             <table><tr><td>n9<td>2026-01-01T00:00:00Z<td><span class="state good">up</span></table>
-            <div class=scroll><table><tr><td>${'wide'.repeat(200)}</table></div>
+            <div class=scroll><table><tr><td><nobr>${'wide'.repeat(200)}</nobr></table></div>
             <p class=remedy>run kedge repair</p>`)""")
         for name, args, text in (("emptyLists", [], "No luck."), ("greenStates", [["n9"]], "green: n9"),
                                  ("rawValues", [], "raw: 01T"), ("cutOff", [], "cut off: DIV wide"),

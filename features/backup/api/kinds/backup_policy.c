@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for backup policies. */
+#include "agent/api/apply/apply.h"
 #include "agent/api/kinds.h"
+#include "agent/api/objects/effects.h"
 #include "features/backup/api/pause.h"
+#include "features/backup/duties.h"
 #include "features/backup/kinds/backup_policy.h"
 #include "store/backups/snapshots.h"
+#include "store/volumes/rewinds.h"
 
 #include <string.h>
 
@@ -34,6 +38,27 @@ static void omit_hold(struct plan *plan)
 	plan->packed = packed;
 }
 
+/* Warns of each restored copy that a new policy selects, but does not back up at once like the other VMs. */
+static void warn_of_copies(const struct plan *plan)
+{
+	const struct backup_plan alone = {.policies = plan->spec, .n_policies = 1};
+	struct api *api = plan->api;
+	const usec_t wall = clock_cluster();
+	size_t n, n_disks;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_volume *disks = node_disks(api->node, &vms[i], &n_disks);
+		const usec_t copied = n_disks > 0 ? store_volume_copied_at(api->store, disks->id) : 0;
+
+		if (copied && backup_first_run(plan->spec, copied, wall) > wall &&
+		    duties_selecting(&alone, api->store, &vms[i]))
+			effect_add(plan->places->effects, EFFECT_WARNING, "vm", vms[i].spec.name,
+				   "is a restored copy, so its first backup waits for the next regular run of %s",
+				   plan->name);
+	}
+}
+
 static int validate(struct plan *plan, struct mistake *)
 {
 	if (backup_policy_includes(plan->spec, "none") && plan->level < FEATURE_BACKUP_COVERAGE) {
@@ -41,6 +66,8 @@ static int validate(struct plan *plan, struct mistake *)
 		plan->feature = "include: [none]";
 	}
 	omit_hold(plan);
+	if (!plan->old)
+		warn_of_copies(plan);
 	return 0;
 }
 

@@ -3,7 +3,9 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_networks.h"
 #include "agent/api/apply/nic_addresses.h"
+#include "agent/api/objects/field_warning.h"
 #include "agent/api/vms/networks.h"
+#include "agent/api/vms/subnets.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/api/services.h"
 #include "features/load_balancers/kinds/load_balancer.h"
@@ -40,10 +42,41 @@ static const char *find_user(const struct plan *plan, const char *address)
 												    : NULL;
 }
 
+/* Warns of an @address that is in no subnet of a node's interface. It is not refused, because a restore, a second site
+ * or a change of the nodes' addresses can define it before that subnet exists. */
+static void warn_of_foreign_address(const struct plan *plan, const char *address)
+{
+	char own[LAN_PREFIX_BYTES_MAX] = "", text[ANSWER_BYTES_MAX];
+	const struct used_subnet *all;
+	struct lan_prefix host;
+	struct buf used = {0};
+	bool is_connected = false;
+
+	if (!lan_prefix_parse(address, &host))
+		return;
+	subnets_list_used(plan->api, &used);
+	all = (const void *)used.data;
+	for (size_t i = 0; i < used.len / sizeof *all; i++) {
+		if (!all[i].is_connected)
+			continue;
+		is_connected |= lan_prefix_contains(&all[i].subnet, &host);
+		if (!own[0] && subnets_contain_node(plan->api, &all[i].subnet))
+			lan_prefix_format(&all[i].subnet, own);
+	}
+	buf_free(&used);
+	if (is_connected || !own[0])
+		return;
+	(void)snprintf(text, sizeof text, "cannot be served, because %s is outside the nodes' subnets, such as %s",
+		       address, own);
+	effect_warn_at(plan->places->effects, plan->kind->name, plan->name, "address", text);
+}
+
 int balancer_claim_address(const struct plan *plan, const char *address, struct mistake *m)
 {
 	const char *user = plan->old ? NULL : find_user(plan, address);
 
+	if (!plan->old)
+		warn_of_foreign_address(plan, address);
 	return user ? mistake_in(m, NULL, "address", "%s has the address %s: choose another", user, address) : 0;
 }
 

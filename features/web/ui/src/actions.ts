@@ -9,6 +9,7 @@ import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
 import { isMoving } from './migration';
 import { effectsView } from './outcome';
+import { Request } from './preview';
 import { query, resources } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
@@ -225,6 +226,9 @@ const IMPLICIT = ['name', 'stale', 'session', 'num', 'if_fenced', 'remove_last_a
 
 const WIZARDS: Record<string, TaskId> = { vm: 'create-vm', network: 'create-network', user: 'add-user', notification: 'set-up-alerts' };
 
+/** Their secret is of no use without them, so it is deleted too unless the user keeps it. */
+const RECEIVERS = ['notification', 'metrics-target', 'audit-target'];
+
 const DELETE_TEXTS: Record<string, string> = {
   volume: 'All replicas and their data are erased. This cannot be undone.',
   'backup-target': 'Its key and the cluster’s records of its points are deleted. The data stays in the storage, but can then be read only with an exported key.',
@@ -287,6 +291,7 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
   const parameters = (action.parameters ?? wording.parameters ?? []).filter(parameter => !hidden.includes(parameter.name));
   const form = parameterForm(REPEATED.name in fields ? [...parameters, REPEATED] : parameters, fields);
   const isRemoval = action.name === 'remove';
+  const each = (name: string): Request => [`${kind}.${action.name}`, { [wording.subject ?? 'name']: name, ...form.values() }];
   const submit = async (): Promise<void> => {
     const { repeated, ...json } = form.values();
     let result: Doc = {};
@@ -306,8 +311,7 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
     title: `${label}: ${subject(kind, names)}`, about: [kind, ...names], confirm: label, isDestructive: wording.isDestructive, submit,
     body: () => [names.length > 1 && chips(names), h('p', {}, wording.text ?? capitalize(action.description ?? '')),
       chips(wording.affected?.(names) ?? []), form.view()],
-    request: () => other || !form.isComplete() || 'password' in form.values() ? undefined
-      : [`${kind}.${action.name}`, { [wording.subject ?? 'name']: only, ...form.values() }],
+    request: () => !form.isComplete() || 'password' in form.values() ? undefined : other ? { names, values: form.values(), each } : each(only),
   });
 }
 
@@ -358,14 +362,15 @@ function ownSecrets(kind: string, name: string): string[] {
 }
 
 export function deleteButton(kind: string, name: string, props = {}): Child {
-  const doomed = new Set<string>();
-  let typed = '';
+  const choices = new Map<string, boolean>(), isDoomed = (secret: string): boolean => choices.get(secret) ?? RECEIVERS.includes(kind);
+  let typed = '', shown: string[] = [];
   const secretField = (secret: string): Child => h('label.field.check', {}, `Also delete the secret ${secret}, which nothing else uses`, h('input', {
-    type: 'checkbox', name: `secret-${secret}`, checked: doomed.has(secret), onchange: event => doomed[event.target.checked ? 'add' : 'delete'](secret),
+    type: 'checkbox', name: `secret-${secret}`, checked: isDoomed(secret), onchange: event => choices.set(secret, event.target.checked),
   }));
   const needsName = kind === 'volume' || kind === 'backup-target';
   const submit = async (): Promise<void> => {
     if (needsName && typed !== name) throw new Error('The name does not match.');
+    const doomed = shown.filter(isDoomed);
     await call('DELETE', objectPath(kind, name));
     for (const secret of doomed) await call('DELETE', objectPath('secret', secret)).catch(toastFailure);
     invalidate();
@@ -377,7 +382,7 @@ export function deleteButton(kind: string, name: string, props = {}): Child {
     body: () => [
       h('p', {}, DELETE_TEXTS[kind] ?? 'This cannot be undone.'),
       kindNamed(kind) && effectsView(impactOf(kind, name)),
-      kindNamed(kind) && ownSecrets(kind, name).map(secretField),
+      kindNamed(kind) && (shown = ownSecrets(kind, name)).map(secretField),
       needsName && h('label.field', {}, 'Type the name to confirm',
         h('input', { name: 'confirmation', autocomplete: 'off', autocapitalize: 'off', oninput: event => typed = event.target.value })),
     ],

@@ -4,7 +4,7 @@ import { whenWaiting } from './api';
 import { Child, h, redraw, VNode } from './dom';
 import { failureParts, failureView, hasControl, Repeat } from './failure';
 import { Objects, pin } from './namesake';
-import { Preview, Request } from './preview';
+import { Bulk, Preview, Request } from './preview';
 import { button, copyButton, icon, withUnseenErrors } from './widgets';
 
 const TOAST_MS = 5000;
@@ -20,7 +20,7 @@ interface Prompt {
   confirm: string | (() => string);
   isDestructive?: boolean;
   /** What `submit` would request with the present values. The dialog shows its dry run. */
-  request?(): Request | undefined;
+  request?(): Request | Bulk | undefined;
   /** The dialog closes when this succeeds, and shows the error otherwise. */
   submit(): Promise<unknown>;
   /** True if the body shows the error at its field. */

@@ -11,7 +11,7 @@ import { words } from './format';
 import { formView, labelled, mapping, Slot, VM_MAIN_FIELDS } from './form';
 import { merge } from './merge';
 import { checkIdentity } from './namesake';
-import { effectsView, unseenWarnings } from './outcome';
+import { effectsView, effectText, unseenWarnings } from './outcome';
 import { namesOf, resources } from './query';
 import { go, listOf, pageOf } from './route';
 import { invalidate, kindNamed, obstacle, presetDiskSize, state } from './state';
@@ -118,7 +118,7 @@ export function yamlInput(text: string, set: (text: string) => void, placeholder
 
 /** The two steps of a change: a dry run, then the same request for real. Any edit discards the preview. */
 export class Review {
-  /** The error, if the form shows it at its field. */
+  /** The error or the warning that the form shows at its field. */
   fault?: Fault;
   private changes?: Change[];
   private plan?: Plan;
@@ -154,6 +154,8 @@ export class Review {
       this.plan = plan;
       this.changes = isDryRun ? changes : undefined;
       this.reviewed = content;
+      const warning = isDryRun && plan.effects?.find(({ field }) => field);
+      if (warning) this.fault = { path: String(warning.field), text: effectText(warning), isWarning: true };
       if (!isDryRun) {
         this.send = requests => requests();
         invalidate();

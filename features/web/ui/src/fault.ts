@@ -5,7 +5,8 @@ import { fieldsOf, fullForm, isDoc, isEqual, valueAt } from './document';
 import { capitalize } from './format';
 import { Doc, Json, Schema } from './types';
 
-export interface Fault { path: string; text: string }
+/** With `isWarning`, the value is accepted. */
+export interface Fault { path: string; text: string; isWarning?: boolean }
 
 /** Without the prefixes that tell several documents apart. */
 export function errorText(error: unknown): string {

@@ -47,7 +47,7 @@ const mappingRows = new WeakMap<Doc, [string, string][]>();
 
 function attributes(slot: Slot, form: Form): Props {
   return {
-    id: `field-${slot.path}`, name: slot.path, 'aria-describedby': `help-${slot.path}`, 'aria-invalid': slot.fault?.path === slot.path && 'true',
+    id: `field-${slot.path}`, name: slot.path, 'aria-describedby': `help-${slot.path}`, 'aria-invalid': slot.fault?.path === slot.path && !slot.fault.isWarning && 'true',
     'aria-required': slot.isRequired && 'true', disabled: !form.isNew && slot.schema['x-kedge-immutable'],
   };
 }

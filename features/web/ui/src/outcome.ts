@@ -6,7 +6,7 @@ import { state } from './state';
 import { Effect, Plan, Resource } from './types';
 import { badge, note, soft, withCode } from './widgets';
 
-function effectText({ kind, name, text }: Effect): string {
+export function effectText({ kind, name, text }: Effect): string {
   return `${capitalize(words(kind))} ${name} ${withoutHint(text)}.`;
 }
 

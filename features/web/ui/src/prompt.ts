@@ -9,7 +9,7 @@ import { title } from './format';
 import { formView } from './form';
 import { runJob } from './jobs';
 import { Objects } from './namesake';
-import { Request } from './preview';
+import { Bulk, Request } from './preview';
 import { invalidate } from './state';
 import { Doc, JobMethod, MethodName, Schema } from './types';
 
@@ -29,6 +29,8 @@ export interface Operation {
   initial?: Doc;
   /** The dialog shows its dry run once the required fields are filled in. */
   request?(values: Doc): Request | undefined;
+  /** Like `request`, for an operation on several objects, which needs `submit`. */
+  bulk?(values: Doc): Omit<Bulk, 'values'>;
   /** Names the job that `request` starts, for the messages about it. */
   job?: string | ((values: Doc) => string);
   /** What the user must type into the field `confirmation`, if `fields` has that. */
@@ -63,7 +65,7 @@ export function askFor(operation: Operation): void {
   const findMissing = (): [string, Schema] | undefined => shown().find(([name]) => required.includes(name) && values()[name] === undefined);
   ask({
     ...operation,
-    request: () => findMissing() ? undefined : operation.request?.(values()),
+    request: () => findMissing() ? undefined : operation.bulk ? { ...operation.bulk(values()), values: values() } : operation.request?.(values()),
     body: () => [
       operation.text(values()),
       shown().length > 0 && formView(draft, schema(), { isNew: true, fault }),

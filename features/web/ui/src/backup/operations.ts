@@ -108,6 +108,8 @@ export function backUp(vm: string): void {
 
 export function backUpAll(vms: Vm[]): void {
   const title = `Back up ${subjectText(vms)}`;
+  const request = (name: string, { target, freeze }: Doc): Doc =>
+    ({ name, ...freezeParameters(freeze), target: target === USUAL_TARGET ? targetField(name).default : target });
   if (vms.length === 1) return backUp(subjectText(vms));
   askFor({
     title, confirm: 'Back up', required: ['target'],
@@ -116,11 +118,10 @@ export function backUpAll(vms: Vm[]): void {
       const names = (targets() ?? []).map(target => target.name), choices = names.length > 1 ? [USUAL_TARGET, ...names] : names;
       return { target: { enum: choices, default: choices[0] }, freeze: FREEZE };
     },
-    submit: async ({ target, freeze }) => {
-      if (target === USUAL_TARGET && !backups().data) throw new Error('The usual targets are not known yet. Try again, or choose a target.');
-      runBatch(title, vms, async ({ name }, work) =>
-        (await work.completeJob('backup.run',
-          { name, ...freezeParameters(freeze), target: target === USUAL_TARGET ? targetField(name).default : target })).warning);
+    bulk: values => ({ names: vms.map(vm => vm.name), each: name => ['backup.run', request(name, values)] }),
+    submit: async values => {
+      if (values.target === USUAL_TARGET && !backups().data) throw new Error('The usual targets are not known yet. Try again, or choose a target.');
+      runBatch(title, vms, async ({ name }, work) => (await work.completeJob('backup.run', request(name, values))).warning);
     },
   });
 }
@@ -143,6 +144,7 @@ export function snapshotAll(vms: Vm[]): void {
   askFor({
     title, confirm: 'Create snapshots', required: ['name'],
     text: () => [selectionView(vms), h('p', {}, SNAPSHOT_TEXT, ' Each VM is saved at its own instant.')], fields: snapshotFields,
+    bulk: values => ({ names: vms.map(vm => vm.name), each: name => ['backup.run', snapshotRequest(name, values)] }),
     submit: async values => runBatch(title, vms, async (vm, work) => (await work.completeJob('backup.run', snapshotRequest(vm.name, values))).warning),
   });
 }

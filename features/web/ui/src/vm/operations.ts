@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialogs that rename a VM, get back into it, make an image of its disk, and label several VMs.
-import { save, Subject, subjectOf } from '../amend';
+import { save, subjectOf } from '../amend';
 import { call, path, rpc } from '../api';
 import { vmNamed } from '../backup/data';
 import { checkStopped, stopNote } from '../backup/operations';
@@ -14,7 +14,7 @@ import { askFor } from '../prompt';
 import { resource } from '../query';
 import { go, pageOf } from '../route';
 import { invalidate, kindNamed, state } from '../state';
-import { Doc, Resource, Vm, Volume } from '../types';
+import { Doc, Kind, Plan, Resource, Vm, Volume } from '../types';
 
 const SET = 'Add or change a label', REMOVE = 'Remove a label';
 const PASSWORD = 'Set the password', KEY = 'Add an SSH key';
@@ -107,13 +107,16 @@ export function makeTemplate(vm: Vm): void {
   });
 }
 
-/** Resolves to the effects, such as the loss of a backup policy. Without a `value`, the label is removed. */
-async function setLabel(subject: Subject, name: string, value: string | undefined): Promise<string> {
+/** Resolves to the dry run, whose effects include the loss of a backup policy. */
+async function setLabel(kind: Kind, vm: string, { change, name, value = '' }: Doc, isDryRun: boolean): Promise<Plan> {
+  const subject = subjectOf(kind, await call<Resource>('GET', path(kind.path, vm)));
   const others = Object.entries(subject.spec.labels ?? {}).filter(([other]) => other !== name);
-  let effects: string[] = [];
-  await save(subject, { labels: Object.fromEntries(value === undefined ? others : [...others, [name, value]]) },
-    plan => !!(effects = effectTexts(plan)), true);
-  return effects.join('\n');
+  let result: Plan = {};
+  await save(subject, { labels: Object.fromEntries(change === REMOVE ? others : [...others, [String(name), String(value)]]) }, plan => {
+    result = plan;
+    return !isDryRun;
+  }, true);
+  return result;
 }
 
 export function label(vms: Vm[]): void {
@@ -127,7 +130,7 @@ export function label(vms: Vm[]): void {
       name: change === REMOVE ? { enum: used } : { 'x-kedge-example': 'tier' },
       value: change !== REMOVE && { 'x-kedge-example': 'gold' },
     }),
-    submit: async ({ change, name, value = '' }) => runBatch(title, vms, async vm =>
-      setLabel(subjectOf(kind, await call<Resource>('GET', path(kind.path, vm.name))), String(name), change === REMOVE ? undefined : String(value))),
+    bulk: values => ({ names: vms.map(vm => vm.name), each: name => setLabel(kind, name, values, true) }),
+    submit: async values => runBatch(title, vms, async vm => effectTexts(await setLabel(kind, vm.name, values, false)).join('\n')),
   });
 }

@@ -193,7 +193,7 @@ function review(answers: Answers): Review {
       ['Ransomware', answers.hold ? 'an unusual backup holds the earlier ones' : 'not watched for'],
     ],
     definition: { documents: [...storageDocuments(answers), policy] },
-    after: ['Test the storage from every node; if that fails, nothing is kept', 'Begin the first backups; those of a restored copy wait for the schedule'],
+    after: ['Test the storage from every node; if that fails, nothing is kept', 'Begin the first backups'],
     warnings: [answers.label && names.length === 0 && `No VM with disks has the label ${answers.label}.`],
   };
 }
