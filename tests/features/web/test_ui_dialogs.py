@@ -135,7 +135,8 @@ class Dialogs(ui_site.SiteCase):
         c = self.c
         self.add_target("shelf")
         self.define(stand_ins.vm("model", run=False))
-        self.until(lambda: c.command(1, "vm", "clone", "model", "replica"), "the copy is made")
+        self.until(lambda: c.command(1, "snapshot", "create", "model", "first"), "the snapshot is taken")
+        c.command(1, "restore", "model@first", "--as", "replica")
         for vms, expected in ((["model", "replica"], ["replica"]), (["model"], [])):
             plan = self.api.ok("POST", "/v1/backup-policies?dry_run=true",
                                {"kind": "backup-policy", "name": "nightly", "target": "shelf", "vms": vms})
