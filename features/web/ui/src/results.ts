@@ -363,7 +363,7 @@ export type DryRun = {
 };
 
 export type Effect = {
-  effect: string; kind: string; name: string; text: string;
+  effect: string; kind: string; name: string; text: string; field?: string;
 };
 
 export type EncryptionGroup = {
