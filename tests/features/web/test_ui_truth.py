@@ -147,6 +147,12 @@ class Site(ui_site.SiteCase):
         faults += self.inspect("no quorum", usual, None)
         b.go("load-balancers")
         b.shows("front unknown unknown unknown unknown", "main")
+
+        self.c.kill_node(1)
+        b.shows("Connection to n1 lost", ".banner")
+        for address in SOME_PAGES:
+            b.go(address)
+            faults += ["no connection, #/%s: %s" % (address, text) for text in self.check("greenStates", None)]
         self.assertFalse(faults, "\n" + "\n".join(faults))
 
 
