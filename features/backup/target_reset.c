@@ -24,6 +24,25 @@ void target_describe_location(const struct backups_config *config, const struct 
 	ret->lists_in_state = store_level(config->store) >= FEATURE_TARGET_CHANGES;
 }
 
+/* Fails if the target has points of any subject. The attached disk has none of the cluster's files, so it may be the
+ * empty mount point. A first backup would make that look prepared, and all other backups would follow it there. */
+static int check_first_disk(struct task *t, const struct repository_location *location)
+{
+	struct target_rows rows = {0};
+	bool has_points = false;
+	int rc;
+
+	text_fit(rows.target, sizeof rows.target, t->spec.source.key.target);
+	rc = target_load_rows(t, &rows);
+	for (size_t i = 0; i < rows.n; i++)
+		has_points |= rows.v[i].points > 0;
+	free(rows.v);
+	if (rc < 0 || !has_points)
+		return rc;
+	return err_set(&t->error, -EINVAL, "%s lacks this cluster's backups; " REPOSITORY_RESET_REMEDY, location->url,
+		       rows.target);
+}
+
 int target_check_disk(const struct operation *op, struct repository_location *location)
 {
 	struct operation browse = {.task = op->task, .request.operation = REPOSITORY_BROWSE, .path = location->cluster};
@@ -34,7 +53,7 @@ int target_check_disk(const struct operation *op, struct repository_location *lo
 	rc = operation_run(&browse);
 	location->is_prepared = browse.n_entries > 0;
 	operation_close(&browse);
-	return rc;
+	return rc < 0 || location->is_prepared || op->row.points > 0 ? rc : check_first_disk(op->task, location);
 }
 
 static int load_rows_cb(struct task *t, void *arg)

@@ -163,6 +163,19 @@ class Rotated(Case):
         self.restic(self.on(vm, vm)[0], "check", "--read-data")
         self.assertEqual(self.c.alerts_with("backup-damaged"), [])
 
+    def test_a_new_vm_does_not_prepare_the_empty_mount_point(self) -> None:
+        path = self.target("usb", "rotated: true\n")
+        for vm in "known", "added":
+            self.define(vm)
+        self.back_up("known", "usb")
+        path.rename(f"{path}-away")
+        path.mkdir()
+        for vm in "added", "known":
+            self.assertIn("`kedge backup-target reset usb`", self.refused("backup", "run", vm, "--target", "usb"))
+        self.run_kedge("backup-target", "reset", "usb")
+        for vm in "added", "known":
+            self.back_up(vm, "usb")
+
     def test_disks_that_began_blank(self) -> None:
         self.rotate("blank", False)
 
