@@ -145,7 +145,9 @@ static int read_choices(const struct msgpack_object *params, struct backup_job *
 static int plan_instant(struct api *api, struct backup_job *ret, struct err *e)
 {
 	if (store_target_is_builtin(ret->source.key.target))
-		return err_set(e, PROTO_E_INVALID, "--instant restores only from a backup target; omit it");
+		return err_set(
+			e, PROTO_E_INVALID,
+			"--instant cannot use a built-in snapshot; omit it, or choose a backup with --target NAME");
 	if (!creates_vm(ret) && store_level(api->store) < FEATURE_DISK_RESTORE)
 		return err_set(e, PROTO_E_INVALID,
 			       "--instant restores only VMs until the upgrade is complete; omit it");

@@ -26,7 +26,9 @@ static int read_instant(const struct msgpack_object *params, struct backup_job *
 	if (!backup_wants_instant(params))
 		return 0;
 	if (store_target_is_builtin(ret->source.key.target))
-		return err_set(e, PROTO_E_INVALID, "--instant rolls back only from a backup target; omit it");
+		return err_set(
+			e, PROTO_E_INVALID,
+			"--instant cannot use a built-in snapshot; omit it, or choose a backup with --target NAME");
 	if (ret->accept_loss)
 		return err_set(e, PROTO_E_INVALID, "--instant excludes --accept-data-loss; omit one of them");
 	ret->instant = BACKUP_INSTANT_START;
