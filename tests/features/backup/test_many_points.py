@@ -68,8 +68,11 @@ class Pages(Case):
 
         site.back_up("nas", CONFIGURATION)
         new = lost_site.replace(self, site, self.nas)
-        run(new, "restore", "db@first", "--as", "earlier")
-        run(new, "restore", "db")
+        moved = lost_site.Site(new)
+        moved.apply(moved.target("moved"))
+        run(new, "backup-target", "copy", "nas", "moved", "--cluster", named["cluster"][:8])
+        run(new, "restore", "db@first", "--as", "earlier", "--target", "moved")
+        run(new, "restore", "db", "--target", "nas")
         self.assertEqual(contents(new), {"earlier.root": "old", "db.root": "new"})
 
 
