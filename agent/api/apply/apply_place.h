@@ -54,5 +54,7 @@ uint32_t place_count_named(const uint32_t nodes[REPLICAS_MAX]);
 /* [loop] Is it too early to refuse a change for lack of nodes? After a start or an election, a healthy node is
  * unavailable until it has a lease and has reported its volume engine. @deadline is the caller's state, at first 0. */
 bool place_awaits_node(struct api *api, usec_t *deadline);
+/* Let a request that placed volumes with its own @places be planned again shortly, as an apply is while nodes start. */
+void place_repeat_if_awaiting(const struct apply_places *places, struct change *c);
 
 #endif

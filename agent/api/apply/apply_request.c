@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * An apply request as a whole: all of its documents become one log entry, or none does. */
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/apply_place.h"
 #include "agent/api/apply/apply_leftovers.h"
 #include "agent/api/apply/apply_networks.h"
 #include "agent/api/apply/apply_successor.h"
@@ -115,6 +116,15 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	for (size_t i = 0; rc == 0 && i < unpack_count(conditions); i++)
 		rc = resource_expect(api, unpack_at(conditions, i), a->dry_run, c, e);
 	return rc;
+}
+
+void place_repeat_if_awaiting(const struct apply_places *places, struct change *c)
+{
+	if (!places->awaits_node)
+		return;
+	if (!c->applying)
+		c->applying = xcalloc(1, sizeof *c->applying);
+	c->applying->places.awaits_node = true;
 }
 
 struct applying *applying_free(struct applying *a)

@@ -125,10 +125,7 @@ int backup_add_replacements(struct api *api, const struct msgpack_object *params
 		rc = message_decode_whole(&command_restore_replace_type, rest.p, rest.n, &replace, &used) < 0
 			     ? err_set(e, PROTO_E_INVALID, "malformed restore request")
 			     : add_replacement(api, &replace, placing, c, e);
-	if (placing->places.awaits_node && !c->applying) { /* plan again shortly, as an apply does while nodes start */
-		c->applying = xcalloc(1, sizeof *c->applying);
-		c->applying->places.awaits_node = true;
-	}
+	place_repeat_if_awaiting(&placing->places, c);
 	free(placing);
 	change_add(c, &command_restore_fetch_type, &fetch);
 	return rc;

@@ -243,6 +243,7 @@ static int add_conversions(struct api *api, const struct msgpack_object *params,
 		list_job(api, id, v->name, list);
 		rc = add_conversion(api, v, id, places, c, e);
 	}
+	place_repeat_if_awaiting(places, c);
 	free(places);
 	return rc;
 }
