@@ -219,14 +219,15 @@ static const char *closest_command(const char *first, const char *second, const 
 
 	(void)snprintf(swapped, sizeof swapped, "%.30s %.30s", second, first);
 	for (const struct command *c = commands; c < commands + n_commands; c++) {
-		if (is_destructive(c))
-			continue;
 		consider(&best, strchr(c->words, ' ') ? both : first, c->words, c->words);
 		consider(&best, swapped, c->words, c->words);
 	}
 	for (const struct command *c = commands; c < commands + n_commands && !help_is_group(first); c++)
-		if (strncmp(c->words, "vm ", 3) == 0 && !is_destructive(c)) /* "kedge start web" */
+		if (strncmp(c->words, "vm ", 3) == 0) /* "kedge start web" */
 			consider(&best, first, c->words + 3, c->words);
+	for (const struct command *c = commands; c < commands + n_commands; c++)
+		if (c->words == best.name && is_destructive(c)) /* the next closest can be its opposite */
+			return NULL;
 	return best.name;
 }
 

@@ -104,7 +104,8 @@ class Offline(Case):
 
     def test_suggestions(self):
         for typed, expected in (("stauts", "'kedge status'"), ("vm strat web", "'kedge vm start'"),
-                                ("start web", "'kedge vm start'"), ("drain node n1", "'kedge node drain'"),
+                                ("start web", "'kedge vm start'"), ("undrain node n1", "'kedge node undrain'"),
+                                ("drain node n1", "--help"),
                                 ("vms ls", "'kedge vm ls'"), ("status --jsno", "'--json'"),
                                 ("vm copy a b", "kedge vm clone"), ("vm migrate a --to n2", "kedge vm move"),
                                 ("vm snapshot a", "kedge snapshot create"), ("volume resize a", "kedge vm set"),
