@@ -117,8 +117,7 @@ int command_backup_target_copy(const struct args *args, struct err *e)
 		       args->words[1]);
 	return run_job(args, "backup-target.copy",
 		       ARGS(ARG_STR("name", args->words[0]), ARG_STR("to", args->words[1]),
-			    ARG_STR("cluster", args->cluster),
-			    ARG_IF(bandwidth, ARG_U64("bandwidth", bandwidth))),
+			    ARG_STR("cluster", args->cluster), ARG_IF(bandwidth, ARG_U64("bandwidth", bandwidth))),
 		       done, e);
 }
 
