@@ -226,7 +226,7 @@ class Backups(test_ui.UiCase):
         self.addCleanup(c.command, 1, "recovery-plan", "rm", "shop")
         b.go("recovery-plans")
         b.shows("web active here", PLAN)
-        self.assertEqual(b.texts(PLAN + " button"), [])
+        self.assertEqual(b.texts(PLAN + " :not(.more) > button"), [])
 
         self.log_in("vera")
         b.go("vms/web/backups")

@@ -220,14 +220,14 @@ class Dialogs(ui_site.SiteCase):
             b.click("Change the hardware of drive")
             b.shows(row, "main")
 
-    def test_a_rollback_after_a_disk_was_added(self):
+    def test_a_rollback_after_a_disk_was_removed(self):
         b, c = self.b, self.c
-        self.define(stand_ins.vm("grown", run=False))
-        self.until(lambda: c.command(1, "snapshot", "create", "grown", "small"), "the snapshot is taken")
-        self.define(stand_ins.vm("grown", run=False, disks=[stand_ins.disk("root"), stand_ins.disk("data")]))
-        self.begin("vms/grown/backups", "Roll back small")
+        self.define(stand_ins.vm("shrunk", run=False, disks=[stand_ins.disk("root"), stand_ins.disk("data")]))
+        self.until(lambda: c.command(1, "snapshot", "create", "shrunk", "large"), "the snapshot is taken")
+        self.define(stand_ins.vm("shrunk", run=False))
+        self.begin("vms/shrunk/backups", "Roll back large")
         b.click("Restore a copy")
-        b.shows("grown is not changed", "dialog")
+        b.shows("shrunk is not changed", "dialog")
 
     def test_passwords_and_the_last_admin(self):
         b = self.b

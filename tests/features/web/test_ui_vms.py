@@ -135,7 +135,7 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
     def test_import_a_firewall(self):
         """Its two networks are merged only on request, and a failure leaves nothing."""
         b, before = self.b, self.files()
-        conf = ("cpuunits: 50\nscsi0: lvm:vm-7-disk-0\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\n"
+        conf = ("hotplug: disk\nscsi0: lvm:vm-7-disk-0\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\n"
                 "net1: virtio=BC:24:11:00:00:02,bridge=vmbr1\n")
         archive = qemu_hosts.vma(conf, {"scsi0": appliances.content(4)})
         self.c.apply(1, "{kind: network, name: lan}\n---\n{kind: network, name: wan, bridge: br-wan}")
@@ -156,7 +156,7 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         self.proceed()
         b.click("Create VM")
         b.shows("Imported gate", ".wizard-result")
-        self.assertRegex(b.text(".wizard .note"), "(?s)settings were not used.*cpuunits")
+        self.assertRegex(b.text(".wizard .note"), "(?s)settings were not used.*hotplug")
         self.assertFalse(disks.volume(self.c, 1, "gate.disk0")["filling"])
         self.assertNotIn("job-", str(self.c.kedge(1, "image", "ls")))
         self.finish_task("Done")
@@ -238,7 +238,8 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
                             ("boot order", {"boot-order.1.device": "disk", "boot-order.0.device": "cdrom"})):
             b.click("Edit " + row)
             b.submit("Save", **fields)
-        b.shows("Notes Front desk Edit Labels none Edit Boot order CD-ROM, disk Edit Shutdown timeout 15m", ".options")
+        b.shows("Notes Front desk Edit Labels none Edit Placement any node Edit Boot order CD-ROM, disk Edit "
+                "Shutdown timeout 15m", ".options")
 
     def test_delete_with_disks_and_snapshots(self):
         b, c = self.b, self.c
