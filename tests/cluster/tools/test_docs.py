@@ -199,6 +199,8 @@ class Examples(harness.ClusterCase):
         for would_run, _, path, text in examples:
             with self.subTest(page=path):
                 small = re.sub(r"\b(size: \d+)GiB", r"\1MiB", text)  # whatever space this machine has
+                if re.match("kind: (load-balancer|management-address)", text):  # the address is in the nodes' subnet
+                    small = small.replace("address: 192.168.1.", "address: 10.77.0.")
                 done = self.c.apply(1, small, False, *(["--dry-run"] if would_run else []))
                 self.assertFalse(done.returncode or done.stderr, done.stderr + text)
 

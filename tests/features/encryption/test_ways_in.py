@@ -61,6 +61,7 @@ ROWS = {
     "restore": """features/backup/api/backup_reports.c features/backup/definition.c features/backup/hardware.c
                   features/backup/definition_restore.c
                   features/backup/rebuild/guards.c features/backup/rebuild/merge.c""",
+    "restore_of_one_disk": "features/backup/point_disks.c",
 }
 EXEMPT = {
     "It is a help text": "cli/commands.c",
@@ -323,6 +324,12 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
         self.known.add("saved.root")
         self.kedge("backup", "run", "saved", "--target", "nas")
         self.kedge("restore", "saved", "--target", "nas", "--as", "restored")
+
+    def test_restore_of_one_disk(self) -> None:
+        self.plain_vm("whole")
+        self.known.add("whole.root")
+        self.kedge("backup", "run", "whole", "--target", "nas")
+        self.kedge("restore", "whole", "--target", "nas", "--disk", "root", "--as", "part")
 
 
 if __name__ == "__main__":
