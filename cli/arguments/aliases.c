@@ -225,7 +225,7 @@ static const char *closest_command(const char *first, const char *second, const 
 	for (const struct command *c = commands; c < commands + n_commands && !help_is_group(first); c++)
 		if (strncmp(c->words, "vm ", 3) == 0) /* "kedge start web" */
 			consider(&best, first, c->words + 3, c->words);
-	for (const struct command *c = commands; c < commands + n_commands; c++)
+	for (const struct command *c = commands; best.name && c < commands + n_commands; c++)
 		if (c->words == best.name && is_destructive(c)) /* the next closest can be its opposite */
 			return NULL;
 	return best.name;

@@ -348,7 +348,8 @@ class Backups(Case):
         lost, = glob.glob("%s/nas/*/*/snapshots/%s" % (c.root, points[1]))
         os.rename(lost, c.root + "/lost")
         self.refused("backup prune web", "nothing was deleted")
-        self.assertEqual(self.effects("backup prune web --accept-data-loss"), {"erase backup web", "warning backup web"})
+        self.assertEqual(self.effects("backup prune web --accept-data-loss"),
+                         {"erase backup web", "warning backup web"})
         self.assertIn("warning vm web", self.effects("snapshot rollback web " + points[3]))
         os.rename(c.root + "/lost", lost)
         self.accepted("backup prune web --shorten", *expired)
