@@ -84,16 +84,20 @@ int prune_give_way(struct task *t)
 	return rc < 0 ? rc : await_turn(t);
 }
 
+static void prune_and_log(struct task *t)
+{
+	const struct backup_source *source = &t->spec.source;
+	int rc = repository_prune(t);
+
+	if (rc < 0 && rc != -EREMOTE && !t->control.cancel)
+		log_warning("vm %s: pruning of %s failed: %s", source->vm, source->key.target, t->error.text);
+}
+
 /* The task body of a scheduled prune. After a change of the owner, the new one prunes after its next backup. */
 static void prune_scheduled(struct task *t)
 {
-	const struct backup_source *source = &t->spec.source;
-	int rc = await_turn(t);
-
-	if (rc == 0)
-		rc = repository_prune(t);
-	if (rc < 0 && rc != -EREMOTE && !t->control.cancel)
-		log_warning("vm %s: pruning of %s failed: %s", source->vm, source->key.target, t->error.text);
+	if (await_turn(t) == 0)
+		prune_and_log(t);
 }
 
 static int hand_over_cb(struct task *t, void *is_due)
@@ -125,5 +129,10 @@ static int hand_over_cb(struct task *t, void *is_due)
 
 void prune_after_backup(struct task *t, bool is_due)
 {
+	/* The backup's task prunes the built-in target itself, because only it holds the claim on the copies. */
+	if (is_due && store_target_is_builtin(t->spec.source.key.target)) {
+		prune_and_log(t);
+		is_due = false;
+	}
 	(void)!task_call(t, hand_over_cb, &is_due);
 }
