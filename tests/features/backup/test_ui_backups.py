@@ -233,7 +233,7 @@ class Backups(test_ui.UiCase):
         b.shows(newest["id"][:12], POINTS)
         self.assertEqual(b.texts("main td button, main .card > header > .actions > button"), ["Refresh"])
         b.go("backup-targets")
-        b.shows("nas directory", "table")
+        b.shows("nas ok directory", "table")
         b.shows("iB of ", "table")
         self.assertEqual(b.texts("main td button, main .button"), [])
 

@@ -105,7 +105,7 @@ class Details(wizard_case.Wizards, test_ui.UiCase):
         b = self.b
         b.open(web.link(self.c))
         b.shows("Done", ".checklist li:first-child")
-        self.add_user("anna", "operator")
+        self.c.command(1, "user", "set", "anna", "role=operator", "--remove-last-admin")
         self.addCleanup(self.add_user, "anna", "admin")
         b.shows("Add user", ".checklist li:first-child")
 
@@ -147,6 +147,11 @@ class Details(wizard_case.Wizards, test_ui.UiCase):
         b.click("Cancel")
         self.c.command(1, "vm", "disk", "add", "till", "extra", "--size", "4MiB")
         b.click("Roll back golden")
+        b.shows("Not rolled back, because the point is older: disk extra", "dialog")
+        b.click("Cancel")
+        self.c.wait_for(lambda: self.c.command(1, "snapshot", "create", "till", "larger"), 60, "both disks are saved")
+        self.c.command(1, "vm", "disk", "rm", "till", "extra")
+        b.click("Roll back larger")
         b.shows("extra", "dialog [role=alert]")
         self.assertIsNone(b.find("button", "Shut down"))
         b.click("Cancel")
